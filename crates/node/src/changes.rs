@@ -2,21 +2,21 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | this one | reads the board, and starts what it says is due |
+//! | this one | reads the board of suggestions, and starts the actions that are due |
 //! | `exchange` | asks the peers for their statements, and answers them |
 //! | `signatures` | combines released signatures into registrations and exits |
 //! | `builders` | puts the cluster's list of builders into effect |
 //! | `ceremony` | holds the ceremony over the node's own connections |
 //! | `invitations` | serves the invitation of a newcomer |
-//! | `life` | drives `change::life`: ends, the switch, leaving, restores, parcels, former shares and the brake's files |
+//! | `life` | drives the node lifecycle (`change::life`): expiry, the switch, leaving, restores, parcels, former shares and the brake |
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | keeps the proof that a lock has ended |
-//! | `line` | exchanges that proof and the parcels of older backups, also with nodes that have another lock |
+//! | `line` | the recovery protocol: exchanges that proof and the parcels, also with nodes that have another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
-//! **Never here:** who has to approve what, and when a node may act (`change`); the files (`store::changes`, `store::succession`).
+//! The rules for approvals and actions are in the crate `change`. The files are in `store::changes` and `store::succession`.
 
 pub(crate) mod addresses;
 mod builders;
@@ -55,25 +55,26 @@ use self::line::Line;
 use self::report::Report;
 use self::signatures::Combining;
 
-/// How often the node looks for the files of commands, and for what is due.
+/// How often the node checks for files that the operator's commands have written, and for actions that are due.
 const TICK: Duration = Duration::from_millis(500);
 
-/// The pause before the node tries again what has failed for a cause of its own, such as its disk.
+/// The pause before the node retries after a local failure, such as a disk error.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The tasks with their names. Each runs until it is aborted, and whatever fails in them, the node goes on with its duties. `brake` has
-/// the engine's latest record.
+/// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
+/// node's duties. `brake` carries the engine's latest state of the brake.
 pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
 ) -> [(&'static str, BoxFuture<'static, ()>); 4] {
     let context = Arc::new(context);
-    let opening = Arc::clone(&context);
-    let line = async move { Arc::new(block_in_place(|| Line::open(opening))) }.shared();
+    let line_context = Arc::clone(&context);
+    // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
+    let line = async move { Arc::new(block_in_place(|| Line::open(line_context))) }.shared();
     [
         ("the task of the node's life", line.clone().then(|line| life::run(line, brake, engine)).boxed()),
-        ("the task that follows suggested changes", line.clone().then(follow).boxed()),
+        ("the task that follows suggested changes", line.clone().then(follow_suggestions).boxed()),
         (
             "the task that exchanges ends and parcels",
             line.then(line::run).then(|()| std::future::pending()).boxed(),
@@ -82,16 +83,19 @@ pub(crate) fn tasks(
     ]
 }
 
-async fn follow(line: Arc<Line>) {
+/// Follows the suggested changes for as long as the node runs, and starts over after each error.
+async fn follow_suggestions(line: Arc<Line>) {
     let mut report = Report::new(Arc::clone(&line.context));
     loop {
-        // What the board had only in memory is gone with it, so no peer has a statement of this node that its disk lacks.
+        // After an error, the board is read from the disk again. So a statement that could not be stored is dropped, and never reaches a
+        // peer.
         let Err(error) = run(&line, &mut report).await;
-        report.trouble(&error.to_string());
+        report.log_failure(&error.to_string());
         tokio::time::sleep(RETRY).await;
     }
 }
 
+/// Loads the board, then exchanges statements with the peers and carries out the due actions until an error occurs.
 async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallible, crate::Error> {
     let context = &line.context;
     let data = &context.config.data;
@@ -109,7 +113,7 @@ async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallibl
     loop {
         tokio::select! {
             _ = tick.tick() => {
-                block_in_place(|| changes.act().map(|()| context.ends.follow(&changes.stored.board)))?;
+                block_in_place(|| changes.start_due_actions().map(|()| context.ends.add_reports_from(&changes.stored.board)))?;
                 block_in_place(|| builders::follow_peers(context, exchange.builder_reports()))?;
                 report.show(&changes.stored.board, changes.progress());
             }
@@ -119,7 +123,7 @@ async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallibl
     }
 }
 
-/// The board, and the work that follows from it.
+/// The board of suggestions, with the ceremony and the jobs that carry them out.
 struct Changes<'a> {
     stored: StoredBoard,
     ceremony: Ceremony,
@@ -130,14 +134,15 @@ struct Changes<'a> {
 }
 
 impl Changes<'_> {
-    /// Does what is due. It has the claim meanwhile, so an operator who declines is either in time or is told that it is not.
-    fn act(&mut self) -> Result<(), store::Error> {
+    /// Starts the actions that are due. Holds the board's file lock meanwhile, so that an operator's decline either takes effect first or
+    /// is refused as too late.
+    fn start_due_actions(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
         if !self.stored.directory().exists() && self.ceremony.suggestion().is_none() {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // The sweep forgets old suggestions, and a node that was off may have only just heard how they ended.
+        // Exits are recorded before the sweep drops old suggestions. A node that was offline may only just have learned their outcome.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.finished() {
@@ -153,7 +158,9 @@ impl Changes<'_> {
         };
         let closed: Vec<Id> =
             self.stored.board.entries().into_iter().filter(is_closed).map(|entry| entry.id).collect();
-        closed.into_iter().for_each(|id| self.stored.drop_held_signatures(id));
+        for id in closed {
+            self.stored.drop_held_signatures(id);
+        }
         Ok(())
     }
 
@@ -177,17 +184,18 @@ impl Changes<'_> {
         }
     }
 
+    /// Starts or carries out one action that the board has returned.
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {
         let board = &self.stored.board;
         match action {
             Action::Release(id) => {
                 let held = self.stored.held_signatures(id).ok();
-                let released = held.and_then(|held| self.stored.board.release(id, held, now).ok());
-                let said = released.or_else(|| {
+                let mut statement = held.and_then(|held| self.stored.board.release(id, held, now).ok());
+                if statement.is_none() {
                     tracing::error!(topic = "change", %id, "the signatures that `phalanx approve` made are damaged");
-                    self.stored.board.fail(id, now).ok()
-                });
-                self.store(said)?;
+                    statement = self.stored.board.fail(id, now).ok();
+                }
+                self.store(statement)?;
             }
             Action::Combine(id) => {
                 let Some(entry) = board.entry(id) else { return Ok(()) };
@@ -198,7 +206,7 @@ impl Changes<'_> {
                     self.combining.start(entry);
                 }
             }
-            // The node's life restarts it first.
+            // A confined node cannot hold a ceremony. The node lifecycle first restarts it without confinement.
             Action::Begin(_) if self.line.context.open.is_none() => {}
             Action::Begin(id) => {
                 self.ceremony.begin(id)?;
@@ -210,32 +218,32 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Keeps the ceremony running that this node has begun, and takes its result.
+    /// Keeps this node's ceremony running, and reports its result on the board.
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
         let board = &self.stored.board;
         let is_unreported =
             board.entry(id).is_some_and(|entry| !entry.said(Kind::Changed).contains(&board.me()));
         if is_unreported && let Some(last_epoch) = self.line.locks.next().map(|(_, next)| next.last_epoch) {
-            let said = self.stored.board.report_change(id, last_epoch, now).ok();
-            self.store(said)?;
+            let statement = self.stored.board.report_change(id, last_epoch, now).ok();
+            self.store(statement)?;
         }
         match self.ceremony.poll(self.stored.board.entry(id)) {
             None => {}
             Some(Ended::Left(last_epoch)) => {
-                // After a large removal the remaining operators alone are too few to prove the end.
-                let said =
+                // A leaving operator reports the end too. After a large removal, the remaining operators alone are too few to prove it.
+                let statement =
                     last_epoch.and_then(|last| self.stored.board.report_change(id, Some(last), now).ok());
-                self.store(said)?;
+                self.store(statement)?;
                 self.stored.finish(id)?;
             }
             Some(Ended::Failed) => {
-                // If it was called off, the board has the reason already.
+                // If the ceremony was called off, the board already shows why, and no statement of failure is needed.
                 let is_agreed =
                     self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
                 if is_agreed {
-                    let said = self.stored.board.fail(id, now).ok();
-                    self.store(said)?;
+                    let statement = self.stored.board.fail(id, now).ok();
+                    self.store(statement)?;
                 }
                 self.ceremony.forget()?;
                 self.stored.board.set_ceremony(None);
@@ -244,7 +252,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// What the node is doing for the suggestion whose ceremony it has begun, or with which it leaves.
+    /// Describes what the node waits for during or after a ceremony, for the status.
     fn progress(&self) -> Option<String> {
         self.line.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }

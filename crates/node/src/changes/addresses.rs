@@ -1,8 +1,8 @@
 //! The peers' addresses across changes of the operators.
 //!
-//! `--p2p-peers` names operators by position, and may be in a service's unit or a container's variables, which the node cannot
-//! rewrite. So it keeps the addresses of operators that have joined or moved by their nodes' keys, with the items of the flag that
-//! are outdated.
+//! `--p2p-peers` names operators by their position, which a change can shift. The node cannot rewrite the flag, because it may be in a
+//! service unit or a container's environment. So the node stores the addresses of new and moved operators by node key, together with the
+//! entries of the flag that are outdated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use store::{cluster_files, directory, names};
 
 use crate::Config;
 
-/// Longest file that is read.
+/// The maximum size of the file of addresses.
 const MAX_BYTES: usize = 1 << 20;
 
 /// Addresses by the public key of a node.
@@ -25,22 +25,24 @@ type ByNode = BTreeMap<String, Vec<String>>;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Kept {
+    // The addresses of the operators that have joined or changed their position.
     addresses: ByNode,
-    /// Items of `--p2p-peers` that meant the operator who had that position before.
+    /// The entries of `--p2p-peers` whose position now belongs to another operator.
     outdated: BTreeSet<String>,
 }
 
-/// Whether the operators have changed in place, so that settings by position may be outdated.
+/// Whether a change has replaced or moved operators since this node was set up. Settings that name operators by position may then be
+/// outdated.
 pub(crate) fn have_changed(config: &Config) -> bool {
     config.data.path(names::PEER_ADDRESSES).exists()
 }
 
-/// The addresses of these operators. What the flag says now comes before what was kept.
+/// Returns the addresses of these operators. Entries of `--p2p-peers` that are not outdated take precedence over stored addresses.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     Kept::read(&config.data.path(names::PEER_ADDRESSES)).apply(&config.p2p_peers, operators)
 }
 
-/// Writes the file for the next lock, if its operators differ.
+/// Writes the file of addresses for the next lock, if that lock has different operators.
 pub(super) fn prepare(
     config: &Config,
     lock: &Lock,
@@ -50,7 +52,7 @@ pub(super) fn prepare(
     let mut known = ByNode::new();
     for newcomer in newcomers {
         if let Some(operator) = plan.operator(PeerIndex(newcomer.peer)) {
-            known.entry(name(operator)).or_default().push(newcomer.address.clone());
+            known.entry(node_key(operator)).or_default().push(newcomer.address.clone());
         }
     }
     let json = next_file(config, lock, &plan.new_definition().nodes().unwrap_or_default(), known);
@@ -58,10 +60,11 @@ pub(super) fn prepare(
     directory::replace_file(&next_path(config), &json, 0o644)
 }
 
-/// The content of the file for a lock with the operators `after`, if they differ. What is `known` replaces what was kept.
+/// Returns the file of addresses for a lock with the operators `after`, or `None` if the operators stay the same. The addresses in `known`
+/// replace the stored addresses.
 pub(super) fn next_file(config: &Config, lock: &Lock, after: &[Operator], known: ByNode) -> Option<Vec<u8>> {
     let before = lock.operators().unwrap_or_default();
-    if before.iter().map(name).eq(after.iter().map(name)) {
+    if before.iter().map(node_key).eq(after.iter().map(node_key)) {
         return None;
     }
     let mut kept =
@@ -70,16 +73,16 @@ pub(super) fn next_file(config: &Config, lock: &Lock, after: &[Operator], known:
     Some(serde_json::to_vec_pretty(&kept).expect("texts always make JSON"))
 }
 
-/// The addresses of the operators of the present lock, or of the next one.
+/// Returns the addresses of the lock's operators by node key. With `is_next`, the next lock's file of addresses is used if it exists.
 pub(crate) fn by_node(config: &Config, lock: &Lock, is_next: bool) -> ByNode {
     let operators = lock.operators().unwrap_or_default();
     let mut known = ByNode::new();
-    let next = Some(next_path(config)).filter(|path| is_next && path.exists());
-    for one in Kept::read(&next.unwrap_or_else(|| config.data.path(names::PEER_ADDRESSES)))
-        .apply(&config.p2p_peers, &operators)
-    {
-        if let Some(operator) = operators.get(usize::from(one.peer)) {
-            known.entry(name(operator)).or_default().push(one.address);
+    let next_path = next_path(config);
+    let path =
+        if is_next && next_path.exists() { next_path } else { config.data.path(names::PEER_ADDRESSES) };
+    for entry in Kept::read(&path).apply(&config.p2p_peers, &operators) {
+        if let Some(operator) = operators.get(usize::from(entry.peer)) {
+            known.entry(node_key(operator)).or_default().push(entry.address);
         }
     }
     known
@@ -90,49 +93,51 @@ fn next_path(config: &Config) -> PathBuf {
 }
 
 impl Kept {
-    /// A damaged file costs only addresses: the peers also dial this node.
+    /// Reads the file of addresses. A missing or damaged file counts as empty, which does little harm because the peers also dial this
+    /// node.
     fn read(path: &Path) -> Kept {
         let json = cluster_files::read("addresses", path, "", MAX_BYTES);
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 
+    /// Returns the entries of `--p2p-peers` that are not outdated, plus the stored addresses of the operators that have no such entry.
     fn apply(&self, given: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut known: Vec<_> =
-            given.iter().filter(|one| !self.outdated.contains(&item(one))).cloned().collect();
-        let named: BTreeSet<u8> = known.iter().map(|one| one.peer).collect();
+            given.iter().filter(|entry| !self.outdated.contains(&flag_entry(entry))).cloned().collect();
+        let named: BTreeSet<u8> = known.iter().map(|entry| entry.peer).collect();
         for (peer, operator) in (0..=u8::MAX).zip(operators).filter(|(peer, _)| !named.contains(peer)) {
-            let kept = self.addresses.get(&name(operator)).into_iter().flatten();
+            let kept = self.addresses.get(&node_key(operator)).into_iter().flatten();
             let kept = kept.map(|address| PeerAddress { peer, address: address.clone() });
-            known.extend(kept.filter(|one| one.multiaddr().is_ok()));
+            known.extend(kept.filter(|entry| entry.multiaddr().is_ok()));
         }
         known
     }
 
+    /// Returns what has to be stored when the operators change from `before` to `after`. `given` is the value of `--p2p-peers`.
     fn after_change(&self, given: &[PeerAddress], before: &[Operator], after: &[Operator]) -> Kept {
-        let at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(name);
-        let has_moved = |one: &PeerAddress| at(before, one.peer) != at(after, one.peer);
+        let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
+        let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);
         let mut outdated = self.outdated.clone();
-        outdated.extend(given.iter().filter(|one| has_moved(one)).map(item));
+        outdated.extend(given.iter().filter(|entry| has_moved(entry)).map(flag_entry));
         let mut addresses: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for one in self.apply(given, before) {
-            let stays =
-                at(before, one.peer).filter(|node| after.iter().any(|operator| name(operator) == *node));
-            let is_still_given = given.contains(&one) && !outdated.contains(&item(&one));
-            if let Some(node) = stays
-                && !is_still_given
-            {
-                addresses.entry(node).or_default().push(one.address);
+        for entry in self.apply(given, before) {
+            let Some(node) = node_at(before, entry.peer) else { continue };
+            let stays_in_cluster = after.iter().any(|operator| node_key(operator) == node);
+            let is_still_given = given.contains(&entry) && !outdated.contains(&flag_entry(&entry));
+            if stays_in_cluster && !is_still_given {
+                addresses.entry(node).or_default().push(entry.address);
             }
         }
         Kept { addresses, outdated }
     }
 }
 
-fn name(operator: &Operator) -> String {
+fn node_key(operator: &Operator) -> String {
     operator.public_key.to_string()
 }
 
-fn item(known: &PeerAddress) -> String {
+/// Formats a peer's address as an entry of `--p2p-peers`.
+fn flag_entry(known: &PeerAddress) -> String {
     format!("{}={}", known.peer, known.address)
 }
 
@@ -145,7 +150,7 @@ mod tests {
     }
 
     fn given(items: &[&str]) -> Vec<PeerAddress> {
-        items.iter().map(|item| item.parse().expect("an address")).collect()
+        items.iter().map(|flag_entry| flag_entry.parse().expect("an address")).collect()
     }
 
     #[test]

@@ -5,13 +5,14 @@ use cluster::builders::{Builder, BuilderList};
 
 use super::context::Context;
 
-/// What this node tells its peers about its builders.
+/// Returns what this node tells its peers about its builders.
 pub(super) fn own_report(context: &Context) -> BuilderReport {
     let builders = &context.chain.config.builders;
     BuilderReport::new(builders.list(), &builders.own)
 }
 
-/// Takes over a later list that enough peers report, and shows in the status what is unsettled.
+/// Adopts a newer list of builders if enough peers report it. Updates the status with the peers whose builders differ, and with whether the
+/// cluster still lacks a list.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
     let own = context.chain.config.builders.list();
     if let Some(later) = reports.later_list(&own, context.lock.definition.operators.len()) {
@@ -27,7 +28,8 @@ pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(
     Ok(())
 }
 
-/// Stores a list on which the operators have agreed, and uses it from now on. Does nothing if the node has a later list.
+/// Stores a list of builders on which the operators have agreed, and uses it from now on. Does nothing unless the list is newer than the
+/// node's.
 pub(super) fn adopt(context: &Context, list: &BuilderList) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     if *list <= builders.list() {

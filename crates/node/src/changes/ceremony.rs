@@ -23,14 +23,14 @@ use super::addresses;
 use super::context::Context;
 use crate::keeper::protection;
 
-/// The pause before a ceremony is resumed that this machine could not go on with.
+/// The pause before the node resumes a ceremony after an error.
 const RETRY: Duration = Duration::from_secs(30);
 
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
-    /// This operator has helped to make the shares of a cluster that it leaves, and its ledger has promised this last epoch.
+    /// This operator has helped to make the new shares and leaves the cluster. The field is the last epoch that its ledger has promised.
     Left(Option<Epoch>),
-    /// No operator has new keys, and the old shares go on.
+    /// No operator has new key shares, so the old shares stay in use.
     Failed,
 }
 
@@ -42,13 +42,13 @@ pub(super) struct Ceremony {
     is_called_off: CancellationToken,
     _watch: Option<AbortOnDropHandle<()>>,
     resume_at: Instant,
-    /// What the ceremony waits for, or why it stands still.
+    /// What the ceremony waits for, or why it is stuck, for the status.
     text: Arc<Mutex<Option<String>>>,
 }
 
 struct Running {
     task: AbortOnDropHandle<Result<Option<Ended>, setup::Error>>,
-    /// Whether it was started with another operator's lock.
+    /// Whether the task was started with a copy of the new lock from another operator.
     has_finished_lock: bool,
 }
 
@@ -56,7 +56,8 @@ impl Ceremony {
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.succession().suggestion();
         let is_called_off = CancellationToken::new();
-        let watch = suggestion.map(|_| tokio::spawn(watch(Arc::clone(&context), is_called_off.clone())));
+        let watch =
+            suggestion.map(|_| tokio::spawn(watch_deadline(Arc::clone(&context), is_called_off.clone())));
         Ceremony {
             suggestion,
             context,
@@ -76,7 +77,7 @@ impl Ceremony {
         self.text.lock().clone()
     }
 
-    /// Whether no peer needs this node any more. The journal stays until all of them have their keys.
+    /// Whether the peers no longer need this node for the ceremony. The ceremony's journal exists until all peers have their keys.
     fn is_over(&self) -> bool {
         !self.context.succession().journal().exists()
     }
@@ -91,33 +92,38 @@ impl Ceremony {
         self.is_called_off.cancel();
     }
 
-    /// Deletes what a failed ceremony has left.
+    /// Deletes the files of a failed ceremony, and resets the state.
     pub(super) fn forget(&mut self) -> Result<(), store::Error> {
         self.context.succession().remove()?;
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
 
-    /// Starts or resumes the ceremony of this suggestion if it does not run. Returns its end if that gives this node no lock.
+    /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
+    /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
         let succession = self.context.succession();
         let has_finished_lock = succession.finished_lock().exists();
         if let Some(running) = &mut self.running {
+            // If the operator has just supplied another operator's copy of the new lock, the task is restarted to use that copy.
             let is_outdated = has_finished_lock && !running.has_finished_lock;
             let result = (&mut running.task).now_or_never();
             if result.is_some() || is_outdated {
                 self.running = None;
             }
-            return self.ended(result?.ok()?);
+            let task_result = result?.ok()?;
+            return self.handle_result(task_result);
         }
-        // Without its suggestion the ceremony waits until a peer has sent that again.
+        // The board lacks the ceremony's suggestion, so the ceremony waits until a peer sends the suggestion again.
         let Some(entry) = entry else {
-            let has_failed = self.is_over() && !self.has_lock();
+            let has_failed = self.is_over() && !self.has_new_lock();
             return if has_failed { Some(Ended::Failed) } else { None };
         };
         if self.is_over() {
+            if self.has_new_lock() {
+                return None;
+            }
             match entry.state(unix_now()) {
-                _ if self.has_lock() => return None,
                 State::Agreed => {}
                 State::Done => return None,
                 _ => return Some(Ended::Failed),
@@ -134,21 +140,24 @@ impl Ceremony {
         None
     }
 
-    fn has_lock(&self) -> bool {
+    fn has_new_lock(&self) -> bool {
         self.context.succession().output().exists()
     }
 
-    fn ended(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
+    /// Handles the result of the ceremony's task. After an error that leaves the ceremony open, schedules another attempt.
+    fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
         let error = match result {
             Ok(ended) => return ended,
             Err(error) => error,
         };
         let why = match &error {
             setup::Error::CeremonyFailed { why } => why.clone(),
-            setup::Error::CeremonyUnsettled { why, .. } => format!("{why}. {}", unsettled(&self.context)),
+            setup::Error::CeremonyUnsettled { why, .. } => {
+                format!("{why}. {}", missing_lock_advice(&self.context))
+            }
             error => error.to_string(),
         };
-        if self.is_over() && !self.has_lock() {
+        if self.is_over() && !self.has_new_lock() {
             tracing::warn!(
                 topic = "change",
                 why,
@@ -157,15 +166,16 @@ impl Ceremony {
             return Some(Ended::Failed);
         }
         self.resume_at = Instant::now() + RETRY;
-        if self.text.lock().replace(why.clone()).as_ref() != Some(&why) {
+        let previous_text = self.text.lock().replace(why.clone());
+        if previous_text.as_ref() != Some(&why) {
             tracing::error!(topic = "change", why, "the ceremony stands still, and the node keeps trying");
         }
         None
     }
 }
 
-/// What to do when this node has signed a lock that it has not got.
-fn unsettled(context: &Context) -> String {
+/// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
+fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
          resume --no-new-shares`, and start them again when all have",
@@ -173,6 +183,7 @@ fn unsettled(context: &Context) -> String {
     )
 }
 
+/// Runs this node's part of the ceremony. Returns `None` if the node has got the new lock.
 async fn take_part(
     context: Arc<Context>,
     (id, content): (Id, Content),
@@ -180,10 +191,10 @@ async fn take_part(
     text: Arc<Mutex<Option<String>>>,
 ) -> Result<Option<Ended>, setup::Error> {
     let preparing = Arc::clone(&context);
-    let options = tokio::task::spawn_blocking(move || options(&preparing, &content)).await;
-    let options = options.map_err(|error| cannot(&error))??;
+    let options = tokio::task::spawn_blocking(move || ceremony_options(&preparing, &content)).await;
+    let options = options.map_err(|error| ceremony_error(&error))??;
     let lane = InLane { lane: context.lane(ceremony::lane_name(id)), call_off };
-    let mut report = |progress| show(id, &progress, &text);
+    let mut report = |progress| show_progress(id, &progress, &text);
     if ceremony::in_lane(options, lane, &mut report, CancellationToken::new()).await?.is_some() {
         return Ok(None);
     }
@@ -191,9 +202,9 @@ async fn take_part(
     Ok(Some(Ended::Left(promised.map(|handover| handover.last_epoch))))
 }
 
-/// Calls the ceremony off before the old shares stop. If that or any other call has no effect, because this node has signed the lock
-/// or cannot go on at all, the operator has to act. The node's life has by then raised an alarm about a promise.
-async fn watch(context: Arc<Context>, call_off: CancellationToken) {
+/// Calls the ceremony off shortly before the old key shares expire. Logs an error once per epoch if a ceremony that was called off does not
+/// end, for example because this node has already signed the new lock. The operator then has to act.
+async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
     let mut was_called_off = false;
@@ -203,10 +214,13 @@ async fn watch(context: Arc<Context>, call_off: CancellationToken) {
         if promised.is_some_and(|handover| epoch.0 + SPARE_EPOCHS >= handover.last_epoch.0) {
             call_off.cancel();
         }
-        let is_stuck = std::mem::replace(&mut was_called_off, call_off.is_cancelled())
-            && context.succession().journal().exists();
-        if is_stuck && warned_in.replace(epoch) != Some(epoch) {
-            let remedy = unsettled(&context);
+        // The ceremony gets one slot to end after it was called off.
+        let was_called_off_earlier = was_called_off;
+        was_called_off = call_off.is_cancelled();
+        let is_stuck = was_called_off_earlier && context.succession().journal().exists();
+        if is_stuck && warned_in != Some(epoch) {
+            warned_in = Some(epoch);
+            let remedy = missing_lock_advice(&context);
             let last_epoch_of_the_old_shares = promised.map(|handover| handover.last_epoch.0);
             tracing::error!(
                 topic = "change",
@@ -219,18 +233,16 @@ async fn watch(context: Arc<Context>, call_off: CancellationToken) {
     }
 }
 
-fn show(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
+/// Logs the ceremony's progress, and updates its text in the status.
+fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
     match progress {
         Progress::Waiting { stage, missing } => {
-            let waits = match (missing.is_empty(), stage) {
-                (true, _) => format!("the ceremony is at this step: {stage}"),
-                (false, Stage::Gathering) => {
-                    format!("the ceremony waits for {}", setup::joining::listed(missing))
-                }
-                (false, _) => format!(
-                    "the ceremony waits for {} at this step: {stage}",
-                    setup::joining::listed(missing)
-                ),
+            let waits = if missing.is_empty() {
+                format!("the ceremony is at this step: {stage}")
+            } else if matches!(stage, Stage::Gathering) {
+                format!("the ceremony waits for {}", setup::joining::listed(missing))
+            } else {
+                format!("the ceremony waits for {} at this step: {stage}", setup::joining::listed(missing))
             };
             tracing::info!(topic = "change", %id, "{waits}");
             *text.lock() = Some(waits);
@@ -238,42 +250,46 @@ fn show(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
         Progress::GaveUp { peer, why, is_finished: false } => {
             tracing::warn!(topic = "change", %id, %peer, why, "an operator has given up after this node signed the new lock");
         }
-        // Peers begin a moment apart, and this node keeps its own fee recipients.
+        // The other events need no message in a running node, where it is normal that the peers begin a moment apart.
         _ => {}
     }
 }
 
-fn options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
+/// Opens this node's key shares and builds the options of the ceremony for `content`.
+fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let succession = context.succession();
     let paths = config.replaced_paths();
-    // A ceremony that has begun must be able to go on, if only to be called off.
+    // These checks apply only to a new ceremony. A ceremony that has begun must be able to resume, even if only to be called off.
     if !succession.journal().exists() {
         paths.require_replaceable()?;
-        // Newcomers do not watch, and their signatures would end the watch of the others.
+        // Newcomers run no doppelganger check, and their signatures would end the check of the other nodes.
         if !content.newcomers(lock).is_empty() && paths.data.standing().wait.is_some() {
-            return Err(cannot(
+            return Err(ceremony_error(
                 &"its doppelganger check still watches whether another client signs with the validators' keys",
             ));
         }
     }
-    let change =
-        content.ceremony().map_err(|why| cannot(&why))?.ok_or_else(|| cannot(&"the change needs none"))?;
+    let change = content.ceremony().map_err(|why| ceremony_error(&why))?;
+    let change = change.ok_or_else(|| ceremony_error(&"the change needs none"))?;
     let own = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
     let (shares, passphrase) = protection::open_shares(context.keystores(paths.keystores), lock, own)
         .map_err(|why| {
-            cannot(&format!(
+            ceremony_error(&format!(
                 "{why}. If `phalanx keys` has changed the keystores since the node's start, restart the node"
             ))
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
     let running = (Lock::clone(lock), network, context.key.clone());
-    let plan = shares.plan_change(running, change, Compatibility::PhalanxOnly).map_err(|why| cannot(&why))?;
+    let plan = shares
+        .plan_change(running, change, Compatibility::PhalanxOnly)
+        .map_err(|why| ceremony_error(&why))?;
+    // If the keystores need no passphrase, the journal of a resumed ceremony may still need the configured passphrase.
     let passphrase = passphrase.or_else(|| {
-        let of_start = config.validator_keys_passphrase.clone();
-        of_start.filter(|of_start| {
-            custody::KeyCeremony::needs(of_start, &succession.journal(), &context.key, plan.id())
-        })
+        let configured = config.validator_keys_passphrase.clone()?;
+        let is_needed =
+            custody::KeyCeremony::needs(&configured, &succession.journal(), &context.key, plan.id());
+        if is_needed { Some(configured) } else { None }
     });
     let mut newcomers = Vec::new();
     for (peer, newcomer) in content.newcomers(lock) {
@@ -286,7 +302,7 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
         plan,
         journal_file: succession.journal(),
         output_directory: succession.output(),
-        // All nodes start with the new keystores at the same moment, so these have to open at once.
+        // All nodes start with their new keystores at the same moment, so the keystores must be quick to decrypt.
         protection: custody::Protection::Pbkdf2Together,
         passphrase,
         charon_version: CharonVersion::V1_11,
@@ -308,11 +324,11 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
             data: config.data.clone(),
         }),
         slots_per_epoch: spec.slots_per_epoch,
-        // The suggestion's expiry calls the ceremony off before that.
+        // This timeout is never reached, because the ceremony is called off when its suggestion expires.
         patience: Duration::from_secs(2 * change::limits::LIFETIME_S),
     })
 }
 
-fn cannot(why: &dyn std::fmt::Display) -> setup::Error {
+fn ceremony_error(why: &dyn std::fmt::Display) -> setup::Error {
     setup::Error::Ceremony { why: why.to_string() }
 }

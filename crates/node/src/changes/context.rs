@@ -1,4 +1,4 @@
-//! The parts of a running node that its changes use.
+//! The handles and state that the tasks for cluster changes share.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::keeper::link::Link;
 use crate::keeper::openness::Open;
 use crate::restart::RestartRequest;
 
-/// The parts of a running node that its changes use.
+/// The handles and state of a running node that the tasks for cluster changes share.
 pub(crate) struct Context {
     pub(crate) config: Config,
     pub(crate) lock: Arc<Lock>,
@@ -37,7 +37,7 @@ pub(crate) struct Context {
     pub(crate) clock: Clock,
     pub(crate) ledger: CustodyHandle,
     pub(crate) keeper: Link,
-    /// Why the node shares the process of its keeper. `None` if it is confined.
+    /// Why the node runs unconfined in the keeper's process, or `None` if it is confined.
     pub(crate) open: Option<Open>,
     pub(crate) ends: KnownEnds,
     pub(crate) heard: Heard,
@@ -48,9 +48,9 @@ pub(crate) struct Context {
     /// What the node waits for after a ceremony, in words.
     pub(crate) waiting: Mutex<Option<String>>,
     pub(crate) status: Arc<Status>,
-    /// The registrations that hold.
+    /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// Takes new registrations, like those of a peer.
+    /// The queue through which new registrations reach the node's task for fee recipients, as a peer's registrations do.
     pub(crate) fee_news: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,
@@ -65,13 +65,13 @@ impl Context {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0))
     }
 
-    /// The keystores in a directory, with the node's passphrase.
+    /// Returns the keystores in a directory, with the node's passphrase.
     pub(super) fn keystores(&self, directory: std::path::PathBuf) -> ShareSources {
         let passphrase = self.config.validator_keys_passphrase.clone();
         ShareSources { keystores: Some(directory), passphrase, ..ShareSources::default() }
     }
 
-    /// A host that talks to the cluster's peers in this lane.
+    /// Returns the configuration of a host that talks to the cluster's peers in the subprotocol `name`.
     pub(super) fn lane_host(&self, name: &str) -> net::HostConfig {
         net::HostConfig {
             key: self.key.clone(),
@@ -86,7 +86,7 @@ impl Context {
         }
     }
 
-    /// A lane over the node's own connections.
+    /// Returns the subprotocol `name`, carried over the node's existing connections.
     pub(super) fn lane(&self, name: String) -> net::Lane {
         net::Lane { name, carrier: Some(self.host.carrier()) }
     }

@@ -1,4 +1,4 @@
-//! Keeps the ends of this node's locks. `change::Ends` has the rules.
+//! Stores the proofs that this node's cluster locks have ended. The rules are in `change::Ends`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,19 +8,20 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// What the node knows. Clones share it.
+/// The node's knowledge of which of its locks have ended. All clones share one state.
 #[derive(Clone)]
 pub(crate) struct KnownEnds {
     data: DataDirectory,
     ends: watch::Sender<Ends>,
-    is_unstored: Arc<AtomicBool>,
+    needs_write: Arc<AtomicBool>,
 }
 
 impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
-        let known = KnownEnds { data, ends: watch::Sender::new(ends), is_unstored: Arc::default() };
-        // Release 0.3.0 has noted void changes elsewhere, where no backup finds them.
+        let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
+        // Release 0.3.0 stored void changes in a file that backups lack. Writing the ends again moves them into a file that backups
+        // include.
         known.update(|ends| !ends.void_changes().is_empty());
         Ok(known)
     }
@@ -29,21 +30,21 @@ impl KnownEnds {
         self.ends.subscribe()
     }
 
-    /// Takes what another node has told, and stores what is new.
+    /// Verifies and adds the evidence from another node, and stores it if it is new.
     pub(super) fn take(&self, evidence: &Evidence) -> Result<(), Refusal> {
-        let mut taken = Ok(false);
+        let mut result = Ok(false);
         self.update(|ends| {
-            taken = ends.take_evidence(evidence);
-            taken == Ok(true)
+            result = ends.take_evidence(evidence);
+            result == Ok(true)
         });
-        taken.map(drop)
+        result.map(drop)
     }
 
-    /// Takes the reports on the board, which is deleted at the switch.
-    pub(super) fn follow(&self, board: &Board) {
+    /// Copies the reports of finished changes from the board, because the board is deleted at the switch to the next lock.
+    pub(super) fn add_reports_from(&self, board: &Board) {
         let evidence =
             Evidence { reports: board.reports(), removals: board.finished_suggestions().cloned().collect() };
-        // The board has verified them with the same keys.
+        // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.take(&evidence);
         for own in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own.body {
@@ -52,13 +53,14 @@ impl KnownEnds {
         }
     }
 
-    /// The node obeys an end also if it cannot store it, and tries again at each call.
+    /// Applies `change` to the ends, and writes them to disk if it returns true. If the write fails, the node still obeys the new ends, and
+    /// retries the write at the next call.
     fn update(&self, change: impl FnOnce(&mut Ends) -> bool) {
         self.ends.send_if_modified(|ends| {
             let is_new = change(ends);
-            if is_new || self.is_unstored.load(Ordering::SeqCst) {
+            if is_new || self.needs_write.load(Ordering::SeqCst) {
                 let failure = store::ends::write(&self.data, ends).err();
-                self.is_unstored.store(failure.is_some(), Ordering::SeqCst);
+                self.needs_write.store(failure.is_some(), Ordering::SeqCst);
                 if let Some(error) = failure
                     && is_new
                 {

@@ -17,16 +17,16 @@ use tokio::time::Instant;
 
 use super::context::Context;
 
-/// The lane, with the version of its messages.
+/// The name and version of the subprotocol that exchanges statements.
 const LANE: &str = "changes/1";
 
-/// The pause between two questions to a peer while neither has news. It only makes up for questions that were lost.
+/// The pause between two questions to a peer while neither node has new statements. These questions only make up for lost messages.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
 
 /// The pause after a question that got no answer. The peer may be starting, or run an earlier release.
 const UNANSWERED_PAUSE: Duration = Duration::from_secs(15);
 
-/// The shortest pause. It bounds the signatures that a peer can have this node verify, and the answers that it can have it make.
+/// The shortest pause between two questions to a peer. It limits how many signatures and answers a peer can make this node process.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
@@ -40,17 +40,17 @@ pub(super) struct Exchange {
     questions: mpsc::Receiver<joining::Question>,
     asking: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// What this node had when it last looked.
+    /// This node's question at the last call of `ask_if_due`, to detect new statements.
     own: Option<Question>,
-    /// What the peers' questions have said about their builders.
+    /// The builders that the peers have reported in their questions.
     builder_reports: PeerReports,
 }
 
-/// The turn of a connected peer.
+/// When a connected peer was last asked, and when to ask it again.
 struct Peer {
     asked: Option<Instant>,
     is_asking: bool,
-    /// From its last question to the next.
+    /// The time from the last question to the next.
     pause: Duration,
 }
 
@@ -83,35 +83,50 @@ impl Exchange {
         }
     }
 
+    /// Answers a peer's question, or adds the statements of a peer's answer to the board.
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredBoard) -> Result<(), store::Error> {
         match event {
             Event::Asked(asked) => {
-                let Ok(question) = serde_json::from_slice::<Question>(&asked.bytes) else { return Ok(()) };
-                if question.has_more_than(&Question::of(&stored.board)) {
-                    self.peers.entry(asked.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
-                }
-                self.builder_reports.note(asked.from, question.builders.clone());
-                let answer = serde_json::to_vec(&question.answer(&stored.board));
-                asked.answer(answer.expect("statements always make JSON"));
+                self.answer_question(asked, &stored.board);
+                Ok(())
             }
-            Event::Answered(from, answer) => {
-                self.peers.entry(from).and_modify(|peer| {
-                    peer.is_asking = false;
-                    if answer.is_none() {
-                        peer.pause = peer.pause.min(UNANSWERED_PAUSE);
-                    }
-                });
-                for statement in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
-                    match stored.board.take(statement.clone(), unix_now()) {
-                        Ok(true) => stored.store(&statement)?,
-                        Ok(false) => {}
-                        Err(why) => {
-                            tracing::debug!(topic = "change", peer = %from, %why, "a statement is not taken");
-                            // An honest peer holds none of these, and each costs time.
-                            if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {
-                                break;
-                            }
-                        }
+            Event::Answered(from, answer) => self.store_answer(from, answer, stored),
+        }
+    }
+
+    fn answer_question(&mut self, asked: joining::Question, board: &Board) {
+        let Ok(question) = serde_json::from_slice::<Question>(&asked.bytes) else { return };
+        // The question shows statements that this node lacks, so this node asks that peer soon.
+        if question.has_more_than(&Question::of(board)) {
+            self.peers.entry(asked.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
+        }
+        self.builder_reports.note(asked.from, question.builders.clone());
+        let answer = serde_json::to_vec(&question.answer(board));
+        asked.answer(answer.expect("statements always make JSON"));
+    }
+
+    /// Adds the statements of a peer's answer to the board, and stores those that are new. `answer` is `None` if the peer gave none.
+    fn store_answer(
+        &mut self,
+        from: PeerIndex,
+        answer: Option<Vec<Statement>>,
+        stored: &mut StoredBoard,
+    ) -> Result<(), store::Error> {
+        if let Some(peer) = self.peers.get_mut(&from) {
+            peer.is_asking = false;
+            if answer.is_none() {
+                peer.pause = peer.pause.min(UNANSWERED_PAUSE);
+            }
+        }
+        for statement in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
+            match stored.board.take(statement.clone(), unix_now()) {
+                Ok(true) => stored.store(&statement)?,
+                Ok(false) => {}
+                Err(why) => {
+                    tracing::debug!(topic = "change", peer = %from, %why, "a statement is not taken");
+                    // An honest peer never sends a forged or impossible statement, so the rest is not worth verifying.
+                    if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {
+                        break;
                     }
                 }
             }
@@ -119,7 +134,8 @@ impl Exchange {
         Ok(())
     }
 
-    /// Asks the peers whose turn it is. A question also shows what this node has, so with news it asks all of them.
+    /// Sends a question to each connected peer whose pause is over. A question also lists this node's statements, so all peers are asked
+    /// soon after this node gets a new statement.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut own = Question::of(board);
         own.builders = Some(builders);
@@ -141,20 +157,17 @@ impl Exchange {
             let question = serde_json::to_vec(&own).expect("a list always makes JSON");
             self.asking.spawn(async move {
                 let answer = host.ask(index, &question).await.ok();
-                Event::Answered(index, answer.and_then(|answer| statements(&answer)))
+                Event::Answered(index, answer.and_then(|answer| parse_statements(&answer)))
             });
         }
         self.own = Some(own);
     }
 }
 
-/// The statements of an answer. One of a kind that only a later release knows is left out.
-fn statements(answer: &[u8]) -> Option<Vec<Statement>> {
-    let each: Vec<&serde_json::value::RawValue> = serde_json::from_slice(answer).ok()?;
-    Some(
-        each.into_iter()
-            .take(ANSWER_STATEMENTS)
-            .filter_map(|one| serde_json::from_str(one.get()).ok())
-            .collect(),
-    )
+/// Parses the statements of an answer. Skips any statement that cannot be parsed, because it may come from a later release.
+fn parse_statements(answer: &[u8]) -> Option<Vec<Statement>> {
+    let items: Vec<&serde_json::value::RawValue> = serde_json::from_slice(answer).ok()?;
+    let parsed =
+        items.into_iter().take(ANSWER_STATEMENTS).filter_map(|item| serde_json::from_str(item.get()).ok());
+    Some(parsed.collect())
 }

@@ -1,4 +1,4 @@
-//! The task that drives `change::life::Life`: it reads the facts, takes a step, and has the actions carried out.
+//! The task that drives the node lifecycle (`change::life::Life`): it gathers the facts, takes a step, and carries out the actions.
 
 mod jobs;
 mod keys;
@@ -22,10 +22,10 @@ use super::context::Context;
 use super::line::Line;
 use crate::RestartReason;
 
-/// The pause between two readings of the disk. The operator's commands only leave files.
+/// The pause between two readings of the data directory. The node has to poll, because the operator's commands only write files.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Runs until the task is aborted. `brake` has the engine's latest record.
+/// Drives the node lifecycle until the task is aborted. `brake` carries the engine's latest state of the brake.
 pub(super) async fn run(
     line: Arc<Line>,
     mut brake: watch::Receiver<BrakeRecord>,
@@ -61,14 +61,19 @@ pub(super) async fn run(
             carry_out(action, &context, &mut jobs, &engine).await;
         }
         texts.show(findings, &reading, &jobs);
-        // A switch has its moment between two slots, so neither a slow disk nor a long job may delay the step.
+        // A switch must happen at a precise moment between two slots. So disk reads and jobs run in the background, and never delay a step.
         tokio::select! {
             fresh = &mut next_reading => {
-                reading = fresh.following(&reading);
+                reading = fresh.keep_promise_of(&reading);
                 next_reading = read(PAUSE);
             }
             () = context.clock.until(wake.map_or(0, |wake| wake.0)), if wake.is_some() => {}
-            () = jobs.finish_one() => reading.disk.next = reading.disk.next.and(line.locks.next()).map(|(_, next)| next),
+            () = jobs.finish_one() => {
+                // The job may have verified the next lock, which the next step should know before the disk is read again.
+                if reading.disk.next.is_some() {
+                    reading.disk.next = line.locks.next().map(|(_, next)| next);
+                }
+            }
             Ok(()) = ends.changed() => {}
             Ok(()) = other_shares.changed() => {}
             Ok(()) = brake.changed() => {}
@@ -76,6 +81,7 @@ pub(super) async fn run(
     }
 }
 
+/// Carries out a quick action at once, and starts a background job for a slow action.
 async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &mpsc::Sender<Input>) {
     match action {
         Action::AskPeers => context.host.refresh_peer_info(),
@@ -92,6 +98,6 @@ async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &
         Action::Keys(KeyAction::Switch) => context.restart.request(RestartReason::NextLock),
         Action::Keys(KeyAction::Leave) => keys::leave(context).await,
         Action::Restart => context.restart.request(RestartReason::Confinement),
-        long => jobs.start(long),
+        slow_action => jobs.start(slow_action),
     }
 }

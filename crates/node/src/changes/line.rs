@@ -1,7 +1,8 @@
-//! Exchanges the ends of locks and parcels with present and former operators (docs/protocol/recovery.md).
+//! The recovery protocol: exchanges proofs of ended locks and parcels with present and former operators (docs/protocol/recovery.md).
 //!
-//! Peers talk in a lane, also if their key shares differ. A peer that is not connected may no longer know this node as an operator, and a
-//! removed operator is no peer, so this node visits both. Every talk tells both sides, because only one of them may be able to dial.
+//! Connected peers use a subprotocol that works even if their key shares differ. The node also *visits* disconnected peers and removed
+//! operators: it connects briefly under a separate identity, since they may not accept it as a peer. Each exchange informs both sides,
+//! because only one side may be able to dial.
 
 mod catch_up;
 mod messages;
@@ -29,22 +30,23 @@ use self::parcels::Parcels;
 use super::context::Context;
 use super::locks::Locks;
 
-/// The first pause between two questions or visits. It doubles while nothing happens.
+/// The first pause between two questions or visits. The pause doubles while there is nothing new.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest pause between two questions to a connected peer, and between the visits of a restored node.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
+/// The state of the recovery protocol.
 pub(super) struct Line {
     pub(super) context: Arc<Context>,
     pub(super) locks: Arc<Locks>,
     pub(super) parcels: Parcels,
     pub(super) catch_up: CatchUp,
-    /// The nodes that the log has named for a forged end.
+    /// The nodes that have sent a forged report. Each is logged only once.
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs until the task is aborted.
+/// Runs the recovery protocol until the task is aborted: answers requests, asks the peers, and visits absent nodes.
 pub(super) async fn run(line: Arc<Line>) {
     let (peers, nodes) = line.admit_visitors();
     let carrier = Some(line.context.host.carrier().with_meetings());
@@ -57,15 +59,15 @@ pub(super) async fn run(line: Arc<Line>) {
         }
     };
     let asking = join_all(line.peers().map(|peer| line.keep_asking(Asked { host: &host, peer })));
-    tokio::join!(line.serve(questions, nodes), asking, line.keep_visiting(), line.keep_telling_removed());
+    tokio::join!(line.serve(questions, nodes), asking, line.keep_visiting(), line.keep_informing_removed());
 }
 
 impl Line {
-    /// Reads the parcels, and takes the one that the operator has brought. It may take long.
+    /// Loads the stored parcels, and adopts a parcel that the operator has supplied with `restore --parcel`. This can be slow.
     pub(super) fn open(context: Arc<Context>) -> Line {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
-        catch_up.take_brought();
+        catch_up.adopt_supplied_parcel();
         Line {
             parcels: Parcels::open(Arc::clone(&context), Arc::clone(&locks)),
             catch_up,
@@ -79,7 +81,8 @@ impl Line {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// The peers of the lane, and the node that each of them is. The positions after the cluster's are those of visitors.
+    /// Admits the visitor identities of present and former operators. Returns the subprotocol's peers, and the node behind each peer index.
+    /// Visitors get the indices after those of the cluster.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut nodes: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -101,13 +104,14 @@ impl Line {
         nodes: BTreeMap<PeerIndex, NodePublicKey>,
     ) {
         while let Some(question) = questions.recv().await {
-            if let Some(answer) = block_in_place(|| self.answer(nodes.get(&question.from)?, &question.bytes))
-            {
+            let Some(sender) = nodes.get(&question.from) else { continue };
+            if let Some(answer) = block_in_place(|| self.answer(sender, &question.bytes)) {
                 question.answer(answer);
             }
         }
     }
 
+    /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
     fn answer(&self, from: &NodePublicKey, question: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(question).ok()? {
             Request::News(locks) => {
@@ -120,20 +124,20 @@ impl Line {
                 self.take_evidence(from, &evidence);
                 Some(Vec::new())
             }
-            Request::Keep(parcel) => self.parcels.keep(from, &parcel).map(|()| Vec::new()),
+            Request::Keep(parcel) => self.parcels.store_peer_parcel(from, &parcel).map(|()| Vec::new()),
             Request::Parcel(lock) => self.parcels.get(from, lock).map(|parcel| parcel.to_json()),
             Request::Lock { hash, offset } => self.parcels.lock_part(from, hash, offset),
         }
     }
 
-    /// Asks a peer at each connection, when this node has news, and then ever more seldom.
+    /// Exchanges news with a peer at each new connection, whenever this node has something new, and otherwise at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut ends = self.context.ends.watch();
         let mut sealed = self.parcels.sealed.subscribe();
         let mut pause = FIRST_PAUSE;
         loop {
             let session = asked.host.session(asked.peer, None).await;
-            self.talk(asked).await;
+            self.exchange_news(asked).await;
             sleep(FIRST_PAUSE).await;
             pause = tokio::select! {
                 _ = asked.host.session(asked.peer, Some(session)) => FIRST_PAUSE,
@@ -144,27 +148,29 @@ impl Line {
         }
     }
 
-    async fn talk(&self, asked: Asked<'_>) {
+    /// Exchanges proofs of ended locks and parcels with one peer.
+    async fn exchange_news(&self, asked: Asked<'_>) {
         let node = self.context.peers[usize::from(asked.peer.0)].public_key;
         let Some(news) = self.exchange_ends(asked, &node).await else { return };
-        self.catch_up.take_offered(asked, &news.parcels).await;
-        self.parcels.look_for_own(asked, &news).await;
-        self.parcels.offer(asked, &news).await;
+        self.catch_up.adopt_offered_parcel(asked, &news.parcels).await;
+        self.parcels.detect_own_parcel(asked, &news).await;
+        self.parcels.send_parcels(asked, &news).await;
     }
 
-    /// Takes what the node knows about this node's locks, and gives it the proofs that it lacks. Returns its answer.
+    /// Fetches the other node's proofs about this node's locks, and sends it the proofs that it lacks. Returns the other node's response.
     async fn exchange_ends(&self, asked: Asked<'_>, node: &NodePublicKey) -> Option<News> {
         let request = Request::News(self.context.ends.watch().borrow().questions());
         let news: News = serde_json::from_slice(&asked.ask(&request).await?).ok()?;
         block_in_place(|| self.take_evidence(node, &news.evidence));
         let proofs = self.context.ends.watch().borrow().proofs_for(&news.unsettled);
         if let Some(proofs) = proofs {
-            // If they are lost, the node's next answer asks for them again.
+            // A failure is ignored, because the other node's next response asks for the proofs again.
             asked.ask(&Request::Ends(proofs)).await;
         }
         Some(news)
     }
 
+    /// Stores the proofs that another node has sent, and warns once per node if they are forged.
     fn take_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() || self.context.ends.take(evidence).is_ok() {
             return;

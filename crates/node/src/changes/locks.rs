@@ -12,10 +12,10 @@ use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
 use store::succession::{NextLock, Succession};
 
-/// When a file was written, and its length.
+/// A file's modification time and length, which show whether it has changed.
 type Stamp = (SystemTime, u64);
 
-/// The next lock, with the stamp of the file that was verified.
+/// The next lock, its summary, and the stamp that its file had when it was verified.
 type Found = (Arc<Lock>, Next, Option<Stamp>);
 
 pub(super) struct Locks {
@@ -23,29 +23,34 @@ pub(super) struct Locks {
     next: Mutex<Option<Found>>,
 }
 
-fn own(lock: &Lock, generation: Generation) -> OwnLock {
+fn own_lock(lock: &Lock, generation: Generation) -> OwnLock {
     OwnLock { summary: LockSummary::of(lock), generation, threshold: lock.definition.threshold }
 }
 
 impl Locks {
     pub(super) fn open(data: &DataDirectory, present: &Lock) -> Locks {
-        Locks { present: own(present, store::recovery::generation(data, present)), next: Mutex::default() }
+        Locks {
+            present: own_lock(present, store::recovery::generation(data, present)),
+            next: Mutex::default(),
+        }
     }
 
     pub(super) fn next(&self) -> Option<(Arc<Lock>, Next)> {
         self.next.lock().clone().map(|(lock, next, _)| (lock, next))
     }
 
-    /// The next lock, if there is one, and then the present one.
+    /// Returns the summary of the next lock, if there is one, followed by that of the present lock.
     pub(super) fn summaries(&self) -> Vec<LockSummary> {
-        self.next()
-            .map(|(_, next)| next.lock.summary)
-            .into_iter()
-            .chain([self.present.summary.clone()])
-            .collect()
+        let mut summaries = Vec::new();
+        if let Some((_, next)) = self.next() {
+            summaries.push(next.lock.summary);
+        }
+        summaries.push(self.present.summary.clone());
+        summaries
     }
 
-    /// Looks for the result of a ceremony or a recovery. A file that has changed since its verification is verified again.
+    /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
+    /// verification.
     pub(super) fn find_next(&self, succession: &Succession) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = succession.next_lock()?
@@ -53,26 +58,28 @@ impl Locks {
             self.set_next(next, None);
         }
         let stamp = stamp(succession);
-        self.next
-            .lock()
-            .iter_mut()
-            .for_each(|(_, next, verified)| next.is_verified = stamp.is_some() && *verified == stamp);
+        if let Some((_, next, verified_stamp)) = &mut *self.next.lock() {
+            next.is_verified = stamp.is_some() && *verified_stamp == stamp;
+        }
         Ok(())
     }
 
-    /// Takes the next lock if the node's start would accept it. It may take long.
+    /// Verifies the next lock as the node's start would, and marks it as verified. Returns false if there is no next lock. This can be
+    /// slow.
     pub(super) fn verify_next(
         &self,
         succession: &Succession,
         config: &MembershipConfig,
     ) -> Result<bool, store::Error> {
         let stamp = stamp(succession);
-        Ok(succession.verified_next_lock(config)?.map(|next| self.set_next(next, stamp)).is_some())
+        let Some(next) = succession.verified_next_lock(config)? else { return Ok(false) };
+        self.set_next(next, stamp);
+        Ok(true)
     }
 
     fn set_next(&self, NextLock { lock, last_epoch }: NextLock, verified: Option<Stamp>) {
         let generation = Generation::of(&lock, last_epoch.or(self.present.generation.last_old_epoch));
-        let next = Next { lock: own(&lock, generation), last_epoch, is_verified: verified.is_some() };
+        let next = Next { lock: own_lock(&lock, generation), last_epoch, is_verified: verified.is_some() };
         *self.next.lock() = Some((Arc::new(lock), next, verified));
     }
 }

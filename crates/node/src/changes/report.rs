@@ -10,12 +10,12 @@ use telemetry::changes::ChangeView;
 
 use super::context::Context;
 
-/// Closed suggestions that the status shows: the latest ones.
+/// How many of the latest closed suggestions the status shows.
 const CLOSED: usize = 5;
 
 pub(super) struct Report {
     context: Arc<Context>,
-    /// What the log has said of each suggestion; `None` before the first look.
+    /// The last logged state of each suggestion, or `None` before the first call of `show`.
     logged: Option<BTreeMap<Id, String>>,
     trouble: Option<String>,
 }
@@ -25,8 +25,10 @@ impl Report {
         Report { context, logged: None, trouble: None }
     }
 
-    pub(super) fn trouble(&mut self, error: &str) {
-        if self.trouble.replace(error.to_owned()).as_deref() != Some(error) {
+    /// Logs why the node cannot follow suggestions, unless the error is the same as the last one.
+    pub(super) fn log_failure(&mut self, error: &str) {
+        let previous = self.trouble.replace(error.to_owned());
+        if previous.as_deref() != Some(error) {
             tracing::warn!(
                 topic = "change",
                 error,
@@ -35,7 +37,8 @@ impl Report {
         }
     }
 
-    /// `progress` is what the node is doing for the change of its lock.
+    /// Puts the board's suggestions into the status, and logs those whose state has changed. `progress` describes what the node is doing
+    /// for a change of its lock.
     pub(super) fn show(&mut self, board: &Board, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
@@ -58,12 +61,7 @@ impl Report {
             views.push(view);
         }
         self.logged = Some(logged);
-        let mut surplus = views.iter().filter(|view| view.is_closed).count().saturating_sub(CLOSED);
-        views.retain(|view| {
-            let is_dropped = view.is_closed && surplus > 0;
-            surplus -= usize::from(is_dropped);
-            !is_dropped
-        });
+        drop_oldest_closed(&mut views);
         self.context.status.set_changes(views);
     }
 
@@ -85,6 +83,18 @@ impl Report {
             expires_s: entry.suggestion.expires,
         }
     }
+}
+
+/// Drops all closed suggestions but the latest `CLOSED`. `views` is sorted from old to new.
+fn drop_oldest_closed(views: &mut Vec<ChangeView>) {
+    let mut surplus = views.iter().filter(|view| view.is_closed).count().saturating_sub(CLOSED);
+    views.retain(|view| {
+        if view.is_closed && surplus > 0 {
+            surplus -= 1;
+            return false;
+        }
+        true
+    });
 }
 
 fn log(view: &ChangeView, state: &str) {

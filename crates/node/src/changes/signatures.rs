@@ -1,4 +1,4 @@
-//! Combines the signatures that operators have released, and uses the result: registrations hold, and exits are published.
+//! Combines the partial signatures that operators have released, then puts the registrations into effect or publishes the exits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use tokio::task::JoinSet;
 use super::context::Context;
 use crate::fees::PeerNews;
 
-/// How often a job looks whether registrations hold.
+/// How often a job checks whether its registrations have taken effect.
 const HOLD_CHECK: Duration = Duration::from_secs(1);
 
-/// The jobs that combine, at most one for each suggestion.
+/// The jobs that combine partial signatures, at most one for each suggestion.
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
@@ -30,7 +30,7 @@ impl Combining {
         Combining { context, jobs: JoinSet::new(), tried: BTreeMap::new() }
     }
 
-    /// Starts a job, unless one has had the same signatures.
+    /// Starts a job that combines the suggestion's signatures, unless a job is running or the last job had the same number of signatures.
     pub(super) fn start(&mut self, entry: &Entry) {
         let count = entry.signatures().count();
         if self.tried.get(&entry.id).is_some_and(|(tried, is_running)| *is_running || *tried == count) {
@@ -40,12 +40,15 @@ impl Combining {
         let context = Arc::clone(&self.context);
         let entry = entry.clone();
         self.jobs.spawn(async move {
-            let left = Duration::from_secs(entry.suggestion.expires.saturating_sub(store::clock::unix_now()));
-            (entry.id, tokio::time::timeout(left, carry_out(&context, &entry)).await.ok().flatten().is_some())
+            let until_expiry =
+                Duration::from_secs(entry.suggestion.expires.saturating_sub(store::clock::unix_now()));
+            let outcome = tokio::time::timeout(until_expiry, carry_out(&context, &entry)).await;
+            let is_done = matches!(outcome, Ok(Some(())));
+            (entry.id, is_done)
         });
     }
 
-    /// The suggestions that are carried out since the last call.
+    /// Returns the suggestions that have been carried out since the last call.
     pub(super) fn finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
@@ -59,18 +62,23 @@ impl Combining {
     }
 }
 
-/// `None` if too few of the signatures are right.
+/// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns `None` if too few of the
+/// signatures are valid.
 async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
     let registrations = entry.content().registrations(&context.lock);
     let exits = entry.content().exits(&context.lock);
     let fork_version = context.lock.definition.fork_version;
-    let roots = registrations.iter().map(|one| (GroupKey(one.pubkey), store::fees::root(one, fork_version)));
-    let roots =
-        roots.chain(exits.iter().map(|(key, exit)| (*key, Signed::Exit(*exit).signing_root(&context.spec))));
-    let signatures = combine(context, entry, roots.collect()).await?;
+    let mut roots = Vec::new();
+    for registration in &registrations {
+        roots.push((GroupKey(registration.pubkey), store::fees::root(registration, fork_version)));
+    }
+    for (key, exit) in &exits {
+        roots.push((*key, Signed::Exit(*exit).signing_root(&context.spec)));
+    }
+    let signatures = combine(context, entry, roots).await?;
     if exits.is_empty() {
         let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
-        hold(context, registrations.into_iter().zip(signatures).map(signed).collect()).await;
+        apply_registrations(context, registrations.into_iter().zip(signatures).map(signed).collect()).await;
     } else {
         let signed = |((key, message), signature)| (key, SignedVoluntaryExit { message, signature });
         context.chain.publish_exits(exits.into_iter().zip(signatures).map(signed).collect()).await;
@@ -78,19 +86,22 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
     Some(())
 }
 
+/// Combines the operators' partial signatures of each root, and logs the operators whose signatures are invalid. Returns `None` unless
+/// every root gets a complete signature.
 async fn combine(
     context: &Arc<Context>,
     entry: &Entry,
     roots: Vec<(GroupKey, Root)>,
 ) -> Option<Vec<SignatureBytes>> {
-    let item = |(position, (key, signing_root)): (usize, (GroupKey, Root))| {
+    let mut items = Vec::new();
+    for (position, (key, signing_root)) in roots.into_iter().enumerate() {
         let partials = entry.signatures().filter_map(|(operator, signatures)| {
-            Some((ShareIndex::new(operator.0 + 1)?, *signatures.get(position)?))
+            let share = ShareIndex::new(operator.0 + 1)?;
+            Some((share, *signatures.get(position)?))
         });
-        Combine { key, signing_root, partials: partials.collect() }
-    };
-    let (items, keys): (Vec<_>, _) =
-        (roots.into_iter().enumerate().map(item).collect(), Arc::clone(&context.keys));
+        items.push(Combine { key, signing_root, partials: partials.collect() });
+    }
+    let keys = Arc::clone(&context.keys);
     let results = tokio::task::spawn_blocking(move || keys.combine(&items)).await.ok()?;
     let culprits: std::collections::BTreeSet<_> =
         results.iter().flat_map(|result| &result.culprits).collect();
@@ -101,17 +112,18 @@ async fn combine(
     results.into_iter().map(|result| result.signature).collect()
 }
 
-/// Hands registrations to the node's fee recipients, which store them and tell the peers. Waits until they or later ones hold.
-async fn hold(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
+/// Passes new registrations to the task for fee recipients, which stores them and sends them to the peers. Waits until these registrations
+/// or later ones are in effect.
+async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);
-    let holds = |new: &SignedValidatorRegistration| {
+    let is_in_effect = |new: &SignedValidatorRegistration| {
         let key = GroupKey(new.message.pubkey);
         let known =
             context.registrations.changed_of(&key).map(|known| known.message).or(in_lock.get(&key).copied());
         known.is_some_and(|known| known.timestamp >= new.message.timestamp)
     };
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
-    while !registrations.iter().all(holds) {
+    while !registrations.iter().all(is_in_effect) {
         tokio::time::sleep(HOLD_CHECK).await;
     }
 }

@@ -14,15 +14,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Config, Error};
 
-/// The start of a slot in Unix seconds.
+/// Returns the start of a slot in Unix seconds.
 pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
     spec.genesis.genesis_time.saturating_add(slot.0.saturating_mul(spec.slot_duration_ms) / 1_000)
 }
 
-/// Puts the next lock in the place of the present one. The node has stopped.
+/// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// A lock that the start would refuse stays where it is. The node then runs with its present lock, which still serves for exits, and
-/// says what is wrong. Only a switch that has begun cannot go back.
+/// If the next lock fails verification, nothing changes. The node then runs with its present lock, which can still sign exits, and reports
+/// the problem. But a switch that has already begun cannot be undone, so then the error is returned.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let succession = Succession::of(&config.data);
@@ -38,7 +38,7 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     Succession::of(&config.data).clear_leftovers();
     match first_action(config)? {
         FirstAction::Refuse => {
-            // A kill may have kept the node from putting its shares away.
+            // The node may have been killed before it archived its key shares, so that step is repeated.
             let lock = cluster_files::load_lock(config.data.lock())?;
             let key = cluster_files::load_key(&config.private_key_file)?;
             succession::leave(&config.replaced_paths(), &lock, &key.public_key())?;
@@ -49,7 +49,7 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// What a start would do first.
+/// Returns what a start would do first: refuse to run, switch to the next lock, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let standing = config.data.standing();
     let has_left =
@@ -66,7 +66,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let is_ceremony_over = !succession.journal().exists();
     let pending = next.map(|next| PendingLock { last_epoch: next.last_epoch, is_ceremony_over });
     match start::first_action(has_left, standing.phase, pending, now) {
-        // A second process must not take the files from under the node that runs.
+        // Another process has the ledger open, so a node is running. A switch would replace that node's files.
         FirstAction::Switch if custody::SqliteStore::is_in_use(config.data.ledger()) => Ok(FirstAction::Run),
         action => Ok(action),
     }
@@ -79,7 +79,7 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// `None` for every other start.
+    /// Returns `Some` only if no process has used the key shares of this lock yet.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.standing().unused_shares(lock_hash)?,
@@ -87,14 +87,15 @@ impl FirstStart {
         })
     }
 
-    /// Whether the switch is more than an epoch away, as for a newcomer. Work that is begun later could delay the start.
+    /// Whether the key shares begin more than an epoch from now, as is usual for a newcomer. Slow work that begins any later could delay
+    /// the start.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
-        let left_ns =
-            self.shares.switch_time(spec).0.saturating_sub(Clock::new(spec.genesis.genesis_time).now().0);
+        let now = Clock::new(spec.genesis.genesis_time).now();
+        let left_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
         left_ns / spec.slot_duration_ns() > spec.slots_per_epoch as i64
     }
 
-    /// The Unix time at which the key shares begin.
+    /// Returns the Unix time at which the key shares begin.
     pub(crate) fn time(&self, spec: &Spec) -> u64 {
         unix_time(spec, spec.first_slot(self.shares.first_epoch))
     }
@@ -106,13 +107,13 @@ impl FirstStart {
 
     /// Waits for the moment at which the other nodes switch, or for the shutdown.
     pub(crate) async fn wait(&self, spec: &Spec, shutdown: &CancellationToken) {
-        let mut has_told = false;
+        let mut has_logged = false;
         while !shutdown.is_cancelled()
             && let (now, FirstUse::WaitUntil(moment)) = self.decide(spec)
         {
             let left_ns = moment.0.saturating_sub(now.0);
-            if left_ns > spec.slot_duration_ns() && !has_told {
-                has_told = true;
+            if left_ns > spec.slot_duration_ns() && !has_logged {
+                has_logged = true;
                 let time = utc_time(self.time(spec));
                 let epoch = self.shares.first_epoch;
                 tracing::info!(
@@ -120,18 +121,18 @@ impl FirstStart {
                     "this node's key shares begin at {time}, with epoch {epoch}. Keep it running"
                 );
             }
-            // The wall clock may be set meanwhile, so it is read again in each slot.
+            // The wall clock may be adjusted during the wait, so the node reads it again in every slot.
             let pause = std::time::Duration::from_nanos(left_ns.min(spec.slot_duration_ns()).unsigned_abs());
             shutdown.run_until_cancelled(tokio::time::sleep(pause)).await;
         }
     }
 
-    /// Ends the note, so that no later start is a first one, and returns [`UnusedShares::trusted_since`].
+    /// Deletes the marker of unused key shares, so that no later start counts as the first. Returns [`UnusedShares::trusted_since`].
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.note.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // The clock was set back after the wait, so this start is an ordinary one.
+            // The clock was set back after the wait. The node then starts as usual, without trusting its ledger.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

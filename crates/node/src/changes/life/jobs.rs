@@ -1,4 +1,5 @@
-//! Runs the actions of a node's life that take time: one of each kind at once, and the same action again only after a pause.
+//! Runs the slow actions of the node lifecycle in the background. Only one job of each kind runs at a time, and an action is retried only
+//! after a pause.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +14,10 @@ use super::keys;
 use crate::changes::line::Line;
 use crate::keeper::request::Request;
 
-/// The pause after a parcel was sealed, or could not be. Opening keystores may take long.
+/// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
 const SEAL_PAUSE: Duration = Duration::from_secs(300);
 
-/// The pause after a write. A reading of the disk shows its result meanwhile.
+/// The pause before a job that writes to the disk may run again. It lets the next reading of the disk show the job's result.
 const WRITE_PAUSE: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -25,7 +26,7 @@ pub(super) struct Jobs {
     line: Arc<Line>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// The actions that have been tried and are still due: when each may be tried again, and why it has failed.
+    /// The attempted actions that are still due, each with the earliest time of its retry and its last error.
     tried: Vec<(Action, Instant, Option<String>)>,
     pub(super) has_deleted_former: bool,
 }
@@ -55,21 +56,25 @@ impl Jobs {
         self.tried.retain(|(action, ..)| due.contains(action));
     }
 
-    /// The actions that are due and have failed, with the cause.
+    /// Returns the actions that are due and have failed, with the cause.
     pub(super) fn failures(&self) -> impl Iterator<Item = (&Action, &str)> {
         self.tried.iter().filter_map(|(action, _, why)| Some((action, why.as_deref()?)))
     }
 
+    /// Starts a job for the action, unless the action was attempted recently or a job of its kind is running.
     pub(super) fn start(&mut self, action: Action) {
-        let pauses = self.tried.iter().any(|(tried, again, _)| *tried == action && Instant::now() < *again);
-        if !pauses && !self.running.iter().any(|running| is_same_kind(running, &action)) {
-            self.running.push(action.clone());
-            let line = Arc::clone(&self.line);
-            self.tasks.spawn(async move { (action.clone(), work(line, action).await) });
+        let is_paused =
+            self.tried.iter().any(|(tried, retry_at, _)| *tried == action && Instant::now() < *retry_at);
+        let is_kind_running = self.running.iter().any(|running| is_same_kind(running, &action));
+        if is_paused || is_kind_running {
+            return;
         }
+        self.running.push(action.clone());
+        let line = Arc::clone(&self.line);
+        self.tasks.spawn(async move { (action.clone(), run_job(line, action).await) });
     }
 
-    /// Waits until a job has ended.
+    /// Waits for a job to end, and records its result and the earliest time of a retry. Waits forever if no job runs.
     pub(super) async fn finish_one(&mut self) {
         let Some(Ok((action, result))) = self.tasks.join_next().await else {
             return std::future::pending().await;
@@ -81,14 +86,16 @@ impl Jobs {
             }
             _ => WRITE_PAUSE,
         };
-        self.has_deleted_former |= action == Action::Keys(KeyAction::DeleteFormer) && result.is_ok();
+        if action == Action::Keys(KeyAction::DeleteFormer) && result.is_ok() {
+            self.has_deleted_former = true;
+        }
         self.running.retain(|running| *running != action);
         self.tried.retain(|(tried, ..)| *tried != action);
         self.tried.push((action, Instant::now() + pause, result.err().map(|why| why.to_string())));
     }
 }
 
-async fn work(line: Arc<Line>, action: Action) -> Result<(), Failure> {
+async fn run_job(line: Arc<Line>, action: Action) -> Result<(), Failure> {
     if let Action::Keys(KeyAction::CarryExits(exits)) = &action {
         let (next, _) = line.locks.next().ok_or("the node has no next lock")?;
         return Ok(keys::carry_exits(&line.context, &next, exits).await?);
@@ -97,17 +104,18 @@ async fn work(line: Arc<Line>, action: Action) -> Result<(), Failure> {
         return Ok(line.context.keeper.tell(Request::DeleteFormer).await?);
     }
     if action != Action::VerifyNext {
-        return tokio::task::spawn_blocking(move || work_on_disk(&line, action)).await?;
+        return tokio::task::spawn_blocking(move || run_blocking_job(&line, action)).await?;
     }
-    // The process waits for its pool of threads when it ends, and a stop must not wait for a verification.
+    // Verifying a lock can be slow, so it gets its own thread. The runtime waits for its blocking pool at shutdown, but not for this
+    // thread.
     let (sender, result) = oneshot::channel();
     std::thread::Builder::new()
         .name("next-lock".to_owned())
-        .spawn(move || drop(sender.send(work_on_disk(&line, action))))?;
+        .spawn(move || drop(sender.send(run_blocking_job(&line, action))))?;
     result.await?
 }
 
-fn work_on_disk(line: &Line, action: Action) -> Result<(), Failure> {
+fn run_blocking_job(line: &Line, action: Action) -> Result<(), Failure> {
     let context = &line.context;
     let data = &line.context.config.data;
     match action {

@@ -1,4 +1,4 @@
-//! Carries out the actions of a node's life that touch key shares, a secret or the slashing ledger.
+//! Carries out the actions of the node lifecycle that touch key shares, a secret or the slashing ledger.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,8 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// The node keeps running, because its shares can still sign exits.
+/// Makes the ledger refuse everything after the epoch `last`, and warns if that is news from the peers. The node keeps running, because its
+/// shares can still sign exits.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_promised = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
@@ -29,6 +30,7 @@ pub(super) async fn expire(context: &Context, last: Epoch) {
     }
 }
 
+/// Archives the key shares of an operator that has left the cluster, and shuts the node down.
 pub(super) async fn leave(context: &Context) {
     if context.shutdown.is_cancelled() {
         return;
@@ -44,6 +46,7 @@ pub(super) async fn leave(context: &Context) {
     context.shutdown.cancel();
 }
 
+/// Signs the `wanted` pending exits again with the key shares of the `next` lock.
 pub(super) async fn carry_exits(
     context: &Context,
     next: &cluster::Lock,
@@ -53,16 +56,17 @@ pub(super) async fn carry_exits(
     let consent = block_in_place(|| {
         let mut pending = ExitStore::partial(&context.config.data).by_validator();
         pending.retain(|(key, exit)| wanted.contains(&(*key, exit.message)));
-        // Only the old share's signature shows that the operator has wanted an exit.
+        // An exit is signed again only if it has a valid signature of the old share, which proves that the operator wanted that exit.
         Consent::signed_before(&pending, &context.lock, share, &context.spec)
     });
     let exits = consent.messages();
     let succession = context.succession();
     let sources = context.keystores(succession.output().join(names::KEYSTORES));
-    let signer =
-        ShareSigner::open(&sources, next, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>()).await?;
+    let validators: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
+    let signer = ShareSigner::open(&sources, next, &validators).await?;
     let store = succession.exits();
-    for ((key, message), signature) in exits.iter().zip(signer.exits(&consent, &context.spec).await?) {
+    let signatures = signer.exits(&consent, &context.spec).await?;
+    for ((key, message), signature) in exits.iter().zip(signatures) {
         store.sign_anew(key, SignedVoluntaryExit { message: *message, signature })?;
     }
     Ok(())

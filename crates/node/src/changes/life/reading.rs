@@ -1,4 +1,4 @@
-//! Reads all that a step of the node's life needs of the disk.
+//! Reads from the data directory everything that a step of the node lifecycle needs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,26 +13,27 @@ use store::{backups, names, recovery};
 use crate::changes::line::Line;
 use crate::keeper::openness::Open;
 
-/// The facts on the disk, and what only the operator is told of it.
+/// One reading of the data directory: the facts for the node lifecycle, and texts for the operator.
 pub(super) struct Reading {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<&'static str>,
-    /// How far the recovery and the node's parcel are.
+    /// The progress of fetching newer key shares from a parcel, for the status.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
     pub(super) former_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// Whether the ledger could not tell its promise.
+    /// Whether the ledger could not be asked for its promised last epoch.
     is_ledger_closed: bool,
 }
 
 impl Reading {
+    /// Waits for `pause`, then reads the ledger's promise and the data directory.
     pub(super) async fn after(pause: Duration, line: Arc<Line>) -> Reading {
         tokio::time::sleep(pause).await;
         let handover = line.context.ledger.promised_handover().await;
         let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::now(&line)).await else {
-            // The process ends.
+            // The blocking task fails only when the process is ending, so there is nothing to return.
             return std::future::pending().await;
         };
         match handover {
@@ -42,8 +43,8 @@ impl Reading {
         reading
     }
 
-    /// A ledger that is closed for a while still has the promise that it had before.
-    pub(super) fn following(mut self, earlier: &Reading) -> Reading {
+    /// If the ledger could not be asked this time, takes its promised last epoch from the `earlier` reading.
+    pub(super) fn keep_promise_of(mut self, earlier: &Reading) -> Reading {
         if self.is_ledger_closed {
             self.disk.promised = earlier.disk.promised;
         }
@@ -54,21 +55,22 @@ impl Reading {
         let data = &line.context.config.data;
         let lock_hash = line.context.lock.lock_hash;
         let succession = line.context.succession();
-        // A parcel of the next lock arrives only once that lock is known, so the parcels are listed first.
+        // The parcels are listed before the next lock is read. Otherwise a parcel of a lock that appears in between would look outdated.
         let parcels = line.parcels.labels();
         let next_failure = line.locks.find_next(&succession).err();
         let next = line.locks.next().map(|(_, next)| next);
-        let exits = |store: ExitStore| -> BTreeSet<Exit> {
+        let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
         let uncarried = if has_new_shares {
-            Some(&exits(ExitStore::partial(data)) - &exits(succession.exits()))
+            Some(&pending_exits(ExitStore::partial(data)) - &pending_exits(succession.exits()))
         } else {
             None
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
+        // The node restarts to leave its confinement for a ceremony, and restarts again to return to it afterwards.
         let needs_restart = match &line.context.open {
             Some(open) => open.ends() && Open::for_a_while(data).is_none(),
             None => Open::for_a_while(data).is_some(),

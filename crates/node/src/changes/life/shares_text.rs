@@ -1,4 +1,4 @@
-//! The words for each state of the key shares, and for its way out. The status, the log and the alerts all show these.
+//! The texts that describe each state of the key shares and its remedy. The status, the log and the alerts all show these texts.
 
 use std::path::PathBuf;
 
@@ -17,11 +17,11 @@ const RESTORE: &str = "stop it, move its directory away, and run `phalanx restor
 const BE_REPLACED: &str = "Without a backup, the other operators run `phalanx suggest replace-operator` with this operator's number, and \
     send you an invitation for `phalanx up`.";
 
-/// What the words depend on, beside the state.
+/// What the texts depend on, apart from the state of the key shares.
 pub(super) struct Surroundings<'a> {
     pub(super) spec: &'a Spec,
     pub(super) now: Epoch,
-    /// Where another operator's copy of the new lock goes.
+    /// The path to which the operator should copy another operator's new lock.
     pub(super) finished_lock: PathBuf,
     /// Whether the node was restored, and can open a parcel.
     pub(super) opens_parcels: bool,
@@ -31,7 +31,7 @@ pub(super) struct Surroundings<'a> {
 }
 
 impl Surroundings<'_> {
-    /// `None` if the shares are current.
+    /// Returns the notice for the operator about this state of the key shares, or `None` if the shares are current.
     pub(super) fn notice(&self, state: &SharesState) -> Option<SharesNotice> {
         let cause = self.cause(state)?;
         let (urgency, remedy) = match (state, state.remedy(self.now), self.next_lock_failure) {
@@ -50,19 +50,22 @@ impl Surroundings<'_> {
         Some(match state {
             SharesState::Current => return None,
             SharesState::Promised(last) => {
-                format!("the key ceremony has not made a new lock, and {}", self.end(*last))
+                format!("the key ceremony has not made a new lock, and {}", self.expiry_text(*last))
             }
             SharesState::LacksLock(last) => {
-                format!("this node lacks the new lock of the key ceremony, and {}", self.end(*last))
+                format!("this node lacks the new lock of the key ceremony, and {}", self.expiry_text(*last))
             }
             SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
-                format!("the cluster is changed, and {}", self.end(*last))
+                format!("the cluster is changed, and {}", self.expiry_text(*last))
             }
             SharesState::Removed(last) => {
-                format!("this operator leaves the cluster, and {}", self.end(*last))
+                format!("this operator leaves the cluster, and {}", self.expiry_text(*last))
             }
             SharesState::Behind(last) => {
-                format!("the cluster has got new key shares that this node lacks, and {}", self.end(*last))
+                format!(
+                    "the cluster has got new key shares that this node lacks, and {}",
+                    self.expiry_text(*last)
+                )
             }
             SharesState::Contradicted(peers) => {
                 let names: Vec<String> = peers.iter().map(|peer| (self.operator_name)(*peer)).collect();
@@ -74,8 +77,8 @@ impl Surroundings<'_> {
         })
     }
 
-    /// The deadline.
-    fn end(&self, last: Epoch) -> String {
+    /// Describes when the key shares expire, or that they have expired.
+    fn expiry_text(&self, last: Epoch) -> String {
         if self.now > last {
             return format!("the key shares of this node have expired with epoch {last}");
         }

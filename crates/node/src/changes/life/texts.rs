@@ -1,4 +1,4 @@
-//! Tells the operator what the steps of the node's life have found: in the status, and in the log when something is new.
+//! Shows the findings of the node lifecycle to the operator: always in the status, and in the log when they are new.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::changes::context::Context;
 use crate::changes::line::Line;
 use crate::changes::switch::unix_time;
 
-/// The pause until a stop of the key shares is logged again. Warnings about each missed duty would bury it.
+/// The pause before a warning about the key shares is logged again. Without the repetition, the warnings about missed duties would bury it.
 const REMINDER: Duration = Duration::from_secs(60);
 
 const NO_RECOVERY_KEY: &str =
@@ -27,7 +27,8 @@ const NO_RECOVERY_KEY: &str =
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
-/// A backup from before the switch has the former shares too, and may be the only one of the present shares.
+/// The message after the former key shares were deleted. It asks for a new backup before the old backups are destroyed, because an old
+/// backup may also hold the only copy of the present shares.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -38,9 +39,9 @@ const LOSES_EXITS: &str = "this operator's pending exits end with the old key sh
 pub(super) struct Texts {
     line: Arc<Line>,
     waiting: Option<Waiting>,
-    /// The lines that the log has, and that held at the last step.
+    /// The log messages that applied at the previous step, and so are not logged again.
     logged: BTreeSet<String>,
-    /// The lines that hold at this step.
+    /// The log messages that apply at this step.
     holding: BTreeSet<String>,
     remind_at: Option<Instant>,
 }
@@ -50,17 +51,21 @@ impl Texts {
         Texts { line, waiting: None, logged: BTreeSet::new(), holding: BTreeSet::new(), remind_at: None }
     }
 
+    /// Updates the status with a step's findings, and logs those that are new.
     pub(super) fn show(&mut self, findings: Findings, reading: &Reading, jobs: &Jobs) {
         self.logged = std::mem::take(&mut self.holding);
         self.show_locks(&findings);
         let next_lock_failure = self.next_lock_failure(reading, jobs);
         self.show_shares(&findings, reading, next_lock_failure.as_deref());
-        self.show_waiting(&findings, jobs, next_lock_failure);
-        self.show_backups(&findings, reading, jobs);
+        self.show_waiting(&findings, next_lock_failure);
+        self.show_exit_failure(jobs);
+        self.show_backups(reading, jobs);
+        self.show_former_shares(&findings, reading, jobs);
+        self.show_recovery(reading, jobs);
         let failure = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let failure = failure.map(|(_, why)| why).or(reading.brake_failure.as_deref());
         if let Some(error) = failure
-            && self.is_new("brake")
+            && self.should_log("brake")
         {
             tracing::error!(
                 topic = "ledger",
@@ -70,13 +75,16 @@ impl Texts {
         }
     }
 
-    fn is_new(&mut self, text: &str) -> bool {
-        self.holding.insert(text.to_owned()) && !self.logged.contains(text)
+    /// Notes that a log message applies at this step. Returns whether it has to be logged, because it did not apply at the previous step.
+    fn should_log(&mut self, text: &str) -> bool {
+        let is_first_in_step = self.holding.insert(text.to_owned());
+        is_first_in_step && !self.logged.contains(text)
     }
 
     fn show_locks(&mut self, findings: &Findings) {
         let Context { host, status, .. } = &*self.line.context;
-        for peer in findings.other_locks.difference(&status.set_other_locks(findings.other_locks.clone())) {
+        let known_before = status.set_other_locks(findings.other_locks.clone());
+        for peer in findings.other_locks.difference(&known_before) {
             let peer = host.operator(*peer);
             tracing::warn!(
                 topic = "change",
@@ -114,7 +122,7 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // At a handover the nodes do not switch at the same moment, so a short contradiction is no news.
+        // At a handover the nodes switch at slightly different moments. So a brief contradiction by peers is normal, and is not shown.
         let is_fleeting = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_fleeting { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -128,7 +136,7 @@ impl Texts {
     fn log_shares(&mut self, notice: Option<&SharesNotice>) {
         let Some(notice) = notice.filter(|notice| notice.urgency != Urgency::None) else { return };
         let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
-        if !self.is_new(&notice.cause) && !is_reminder_due {
+        if !self.should_log(&notice.cause) && !is_reminder_due {
             return;
         }
         self.remind_at = Some(Instant::now() + REMINDER);
@@ -138,10 +146,13 @@ impl Texts {
         }
     }
 
-    fn show_waiting(&mut self, findings: &Findings, jobs: &Jobs, next_lock_failure: Option<String>) {
+    /// Shows which moment the node waits for, why it cannot switch, and whether pending exits get lost.
+    fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.line.context);
         let mut text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
-        match (std::mem::replace(&mut self.waiting, findings.waiting), findings.waiting, &text) {
+        let waited_for = self.waiting;
+        self.waiting = findings.waiting;
+        match (waited_for, findings.waiting, &text) {
             (Some(Waiting::Turn(before)), Some(Waiting::Turn(turn)), _) if before != turn => {
                 let time = utc_time(unix_time(&context.spec, turn));
                 tracing::info!(
@@ -153,18 +164,24 @@ impl Texts {
             _ => {}
         }
         if let Some(failure) = next_lock_failure {
-            if self.is_new(&failure) {
+            if self.should_log(&failure) {
                 tracing::error!(topic = "change", "{failure}");
             }
             text = Some(failure);
         }
         *context.waiting.lock() = text;
-        if findings.loses_exits && self.is_new(LOSES_EXITS) {
+        if findings.loses_exits && self.should_log(LOSES_EXITS) {
             tracing::warn!(topic = "exit", "{LOSES_EXITS}");
         }
+    }
+
+    /// Warns if pending exits cannot be signed again with the new key shares.
+    fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
-        if let Some((_, error)) = failure.filter(|(_, error)| self.is_new(error)) {
+        if let Some((_, error)) = failure
+            && self.should_log(error)
+        {
             tracing::warn!(
                 topic = "exit",
                 error,
@@ -173,7 +190,8 @@ impl Texts {
         }
     }
 
-    fn show_backups(&mut self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
+    /// Shows whether the operator should make a new backup.
+    fn show_backups(&mut self, reading: &Reading, jobs: &Jobs) {
         let line = Arc::clone(&self.line);
         let disk = &reading.disk;
         let status = &line.context.status;
@@ -188,40 +206,48 @@ impl Texts {
             warnings.push(DELETED);
         }
         for text in warnings {
-            if self.is_new(text) {
+            if self.should_log(text) {
                 tracing::warn!(topic = "backup", "{text}");
             }
         }
+    }
+
+    /// Shows why the node keeps its former key shares, or that it has deleted them.
+    fn show_former_shares(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
+        let context = &self.line.context;
         let failure = jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteFormer));
-        status.set_former_shares(
-            match (failure.map(|(_, why)| why).or(reading.former_failure.as_deref()), &findings.retention) {
-                (Some(error), _) => {
-                    Some(format!("This node cannot look after its former key shares: {error}."))
-                }
-                _ if jobs.has_deleted_former => Some(DELETED.to_owned()),
-                (None, Some(retention)) => Some(retention_text(&line.context, retention)),
-                (None, None) if disk.former.is_empty() => None,
-                (None, None) => Some(format!(
-                    "{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."
-                )),
-            },
-        );
+        let error = failure.map(|(_, why)| why).or(reading.former_failure.as_deref());
+        let text = if let Some(error) = error {
+            Some(format!("This node cannot look after its former key shares: {error}."))
+        } else if jobs.has_deleted_former {
+            Some(DELETED.to_owned())
+        } else if let Some(retention) = &findings.retention {
+            Some(retention_text(context, retention))
+        } else if reading.disk.former.is_empty() {
+            None
+        } else {
+            Some(format!("{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."))
+        };
+        context.status.set_former_shares(text);
+    }
+
+    /// Shows how far a restored node has caught up, and whether the peers store this node's latest parcel.
+    fn show_recovery(&self, reading: &Reading, jobs: &Jobs) {
+        let line = &self.line;
+        let disk = &reading.disk;
         let latest = disk.next.as_ref().map_or(&line.locks.present, |next| &next.lock);
-        let failure = jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash));
-        let parcel = match failure {
+        let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
+        let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
             Some((_, why)) => Some(format!(
                 "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
             )),
             None => line.parcels.text(&latest.summary, &disk.parcels),
         };
-        status.set_recovery(
-            reading
-                .recovery
-                .clone()
-                .into_iter()
-                .chain(parcel)
-                .reduce(|first, second| format!("{first} {second}")),
-        );
+        let text = match (reading.recovery.clone(), parcel_text) {
+            (Some(first), Some(second)) => Some(format!("{first} {second}")),
+            (first, second) => first.or(second),
+        };
+        line.context.status.set_recovery(text);
     }
 }
 
@@ -254,7 +280,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
     }
 }
 
-/// Where the new keystores are, if anything but the node signs.
+/// Returns the advice on how the new keystores reach an external validator client or remote signer. Empty if the node signs by itself.
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {
@@ -297,6 +323,7 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     }
 }
 
+/// Returns the advice for a restored node's operator on which peers to ask whether the key shares were replaced.
 fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),

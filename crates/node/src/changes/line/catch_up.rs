@@ -24,7 +24,7 @@ pub(crate) struct CatchUp {
     context: Arc<Context>,
     generation: Generation,
     has_caught_up: bool,
-    /// Why each source has given no key shares.
+    /// For each peer or file, why it has not provided newer key shares.
     failures: Mutex<BTreeMap<String, String>>,
 }
 
@@ -43,8 +43,8 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether the node would take a newer parcel.
-    pub(super) fn is_looking(&self) -> bool {
+    /// Whether the node would accept a newer parcel: it has a recovery secret, and no next lock yet.
+    pub(super) fn wants_parcel(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.succession().directory().exists()
     }
 
@@ -56,6 +56,7 @@ impl CatchUp {
         label.generation.replaces(&self.generation, self.context.ends.watch().borrow().last_epoch())
     }
 
+    /// Reads the recovery secret, and calls `work` with everything that it takes to open a parcel.
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
         let context = &self.context;
         let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
@@ -70,17 +71,20 @@ impl CatchUp {
         })
     }
 
-    /// Takes the parcel that the operator has brought with `restore --parcel`.
-    pub(super) fn take_brought(&self) {
-        let brought = store::parcels::read(&self.path(names::BROUGHT_PARCEL));
-        let Some(parcel) = brought.ok().filter(|parcel| self.is_newer(&parcel.label())) else { return };
+    /// Adopts the parcel that the operator has supplied with `restore --parcel`, if it is newer than the node's lock.
+    pub(super) fn adopt_supplied_parcel(&self) {
+        let Ok(parcel) = store::parcels::read(&self.path(names::BROUGHT_PARCEL)) else { return };
+        if !self.is_newer(&parcel.label()) {
+            return;
+        }
         let take = || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
-        self.note("the file of `restore --parcel`".to_owned(), take());
+        self.note_failure("the file of `restore --parcel`".to_owned(), take());
     }
 
-    /// Takes the newest of the parcels that a peer offers. If that lock has ended too, the node does this again after its switch.
-    pub(super) async fn take_offered(&self, asked: Asked<'_>, offered: &[Label]) {
-        if !self.is_looking() {
+    /// Fetches and adopts the newest parcel that a peer offers. If that parcel's lock has ended too, the node repeats this after its
+    /// switch.
+    pub(super) async fn adopt_offered_parcel(&self, asked: Asked<'_>, offered: &[Label]) {
+        if !self.wants_parcel() {
             return;
         }
         let chosen = self.generation.choose(offered, &self.context.ends.watch().borrow());
@@ -89,19 +93,21 @@ impl CatchUp {
             Ok(Some(newest)) => self.fetch(asked, newest).await,
             Err(why) => Err(why.into()),
         };
-        self.note(self.context.host.operator(asked.peer), outcome);
+        self.note_failure(self.context.host.operator(asked.peer), outcome);
     }
 
+    /// Downloads a parcel and its cluster lock from a peer, and adopts them.
     async fn fetch(&self, asked: Asked<'_>, generation: Generation) -> Result<(), Failure> {
         let json = asked
             .ask(&Request::Parcel(generation.lock))
             .await
             .ok_or("it withholds the parcel, or its copy is damaged")?;
         let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
+        // The parcel must decrypt before the node downloads its lock, which can be large.
         block_in_place(|| self.with_secret(|node| Ok(node.decrypt(&parcel).map(drop)?)))?;
         let label = parcel.label();
         let mut lock = Vec::new();
-        // The peer's file may be indented in another way.
+        // The peer's copy of the lock may be formatted differently, so up to twice the size on the label is accepted.
         while lock.len() / 2 < label.lock_bytes {
             let request = Request::Lock { hash: label.generation.lock, offset: lock.len() as u64 };
             let part = asked.ask(&request).await.ok_or("it does not send the parcel's cluster lock")?;
@@ -115,10 +121,11 @@ impl CatchUp {
         })
     }
 
-    /// Makes the parcel the node's next lock. The node switches as soon as these shares may sign, and then starts as a restored one.
+    /// Stores the parcel's lock and key shares as the node's next lock. The node switches as soon as these shares may sign, and then starts
+    /// as a restored node.
     fn adopt(&self, parcel: &Parcel, next: &Lock) -> Result<(), Failure> {
-        // Another peer may have been quicker.
-        if !self.is_looking() {
+        // A parcel from another peer may have been adopted meanwhile.
+        if !self.wants_parcel() {
             return Ok(());
         }
         let Context { config, lock, key, spec, .. } = &*self.context;
@@ -154,7 +161,8 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Makes sure that the switch can be made. Returns the passphrase if the present keystores have one, or if there are none.
+    /// Checks that the switch can replace the keystores. Returns the passphrase for the new keystores: the configured passphrase, unless
+    /// all present keystores use password files.
     fn prepare_keystores(&self) -> Result<Option<&Passphrase>, Failure> {
         let paths = self.context.config.replaced_paths();
         let passphrase = self.context.config.validator_keys_passphrase.as_ref();
@@ -166,22 +174,26 @@ impl CatchUp {
                 "the new keystores need the passphrase of the present ones, so start the node with it".into(),
             );
         }
-        let has_only_password_files = matches!(present.own_passwords(), (1.., 0));
+        let (with_password_file, without_password_file) = present.own_passwords();
+        let has_only_password_files = with_password_file > 0 && without_password_file == 0;
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    fn note(&self, source: String, outcome: Result<(), Failure>) {
-        let Err(why) = outcome.map_err(|why| why.to_string()) else { return };
-        if self.failures.lock().insert(source.clone(), why.clone()).as_ref() != Some(&why) {
+    /// Remembers why `source` has provided no key shares, and logs the reason if it has changed.
+    fn note_failure(&self, source: String, outcome: Result<(), Failure>) {
+        let Err(error) = outcome else { return };
+        let why = error.to_string();
+        let previous = self.failures.lock().insert(source.clone(), why.clone());
+        if previous.as_ref() != Some(&why) {
             tracing::warn!(topic = "backup", source, why, "this node has got no newer key shares there");
         }
     }
 
-    /// How far the node is, for the status.
+    /// Describes the progress of catching up from an old backup, for the status.
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
-        if self.is_looking() && (self.has_ended() || !failures.is_empty()) {
+        if self.wants_parcel() && (self.has_ended() || !failures.is_empty()) {
             return Some(format!(
                 "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
                  file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",

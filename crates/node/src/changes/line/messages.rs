@@ -1,4 +1,4 @@
-//! The questions and answers of the lane `line/1`, as JSON.
+//! The requests and responses of the recovery protocol, which are encoded as JSON.
 
 use change::Evidence;
 use change::parcel::{Label, Parcel};
@@ -7,12 +7,12 @@ use net::joining::{Host, QuestionLimits};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// The lane, with the version of its messages.
+/// The name and version of the recovery protocol.
 pub(super) const LANE: &str = "line/1";
 
 pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 2 << 20, answer_bytes: 2 << 20 };
 
-/// A part of a lock arrives in time on a slow uplink too.
+/// A cluster lock is downloaded in parts of this size, so that each response arrives in time even over a slow uplink.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,32 +20,32 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 pub(super) enum Request {
     /// Asks for [`News`] about these locks.
     News(Vec<Root>),
-    /// Gives the proofs that the receiver's [`News::unsettled`] has asked for. The answer is empty.
+    /// Delivers the proofs for the locks that the receiver has listed in [`News::unsettled`]. The response is empty.
     Ends(Evidence),
-    /// Asks to keep the sender's parcel. The answer is empty.
+    /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<Parcel>),
     /// Asks for the sender's parcel of this lock.
     Parcel(Root),
-    /// Asks for up to [`PART_BYTES`] of the file of that parcel's lock.
+    /// Asks for up to [`PART_BYTES`] of the lock file that belongs to one of the sender's parcels.
     Lock { hash: Root, offset: u64 },
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct News {
-    /// What is known about the ends of these locks.
+    /// What the responding node knows about the ends of the requested locks.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
     /// The answering node's own locks, about which the asking node may know more. Release 0.4.0 names none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
-    /// The parcels that are kept for the node that has asked.
+    /// The labels of the parcels that the responding node stores for the asking node.
     pub(super) parcels: Vec<Label>,
-    /// The locks whose parcels are taken: the present and the next one.
+    /// The locks for which the responding node accepts parcels: its present and its next lock.
     pub(super) locks: Vec<Root>,
 }
 
-/// A node that can be asked: a connected peer, or one that is visited.
+/// A node to which requests can be sent: a connected peer, or a node that is being visited.
 #[derive(Clone, Copy)]
 pub(super) struct Asked<'a> {
     pub(super) host: &'a Host,
@@ -53,9 +53,12 @@ pub(super) struct Asked<'a> {
 }
 
 impl Asked<'_> {
-    /// `None` if it gives no answer, as an earlier release does.
+    /// Sends a request and returns the response. Returns `None` if the node does not respond, for example because it runs an earlier
+    /// release.
     pub(super) async fn ask(self, request: &Request) -> Option<Vec<u8>> {
-        Some(self.host.ask(self.peer, &serde_json::to_vec(request).ok()?).await.ok()?.into())
+        let bytes = serde_json::to_vec(request).ok()?;
+        let response = self.host.ask(self.peer, &bytes).await.ok()?;
+        Some(response.into())
     }
 }
 

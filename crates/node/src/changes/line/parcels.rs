@@ -1,4 +1,4 @@
-//! Seals this node's parcels and gives them to its peers, and keeps theirs.
+//! Encrypts this node's parcels and sends them to its peers, and stores the peers' parcels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -26,7 +26,7 @@ use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{parcel, request};
 
-/// The least time between two writes of a peer's parcel. The ledger needs the same disk.
+/// The shortest time between two writes of a peer's parcel, so that a peer cannot slow down the disk that the ledger needs.
 const WRITE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Parcels {
@@ -38,7 +38,7 @@ pub(crate) struct Parcels {
     store: Mutex<ParcelStore>,
     /// When the parcel of each node and lock was last written.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
-    /// The parcels of this node that each peer keeps, by its own word.
+    /// For each peer, the parcels of this node that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
     /// Whether a peer has shown a parcel that this node's key has signed. After a restore the node's own copy is gone.
     is_at_a_peer: AtomicBool,
@@ -70,17 +70,21 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// What that node is told of parcels.
+    /// Returns the parcels that this node stores for `node`, and the locks for which it accepts parcels.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
     }
 
-    /// Stores a parcel that this node has sent itself. Anybody else could bring back an earlier one.
-    pub(super) fn keep(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
+    /// Stores a peer's parcel, or returns `None` if the parcel is refused. Only the parcel's owner may send it, because another node could
+    /// replay an older parcel.
+    pub(super) fn store_peer_parcel(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
         let label = parcel.label();
         let mut written = self.written.lock();
-        let own = self.locks.summaries().into_iter().find(|own| label.node == *from && label.is_of(own))?;
+        if label.node != *from {
+            return None;
+        }
+        let own = self.locks.summaries().into_iter().find(|own| label.is_of(own))?;
         if written.get(&(*from, own.hash)).is_some_and(|last| last.elapsed() < WRITE_PAUSE) {
             return None;
         }
@@ -95,50 +99,57 @@ impl Parcels {
         self.store.lock().get(node, lock)
     }
 
-    /// A part of the lock of one of that node's parcels.
+    /// Returns up to `PART_BYTES` of the lock file with this hash, but only if `node` has a parcel of that lock here.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         self.label(node, hash)?;
-        let path = match self.locks.next() {
-            _ if hash == self.locks.present.summary.hash => self.context.config.data.lock().to_owned(),
-            Some((next, _)) if hash == next.lock_hash => self.context.succession().output().join(names::LOCK),
-            _ => succession::former_directory(&self.context.config.data, hash).join(names::LOCK),
+        let data = &self.context.config.data;
+        let is_next_lock = self.locks.next().is_some_and(|(next, _)| next.lock_hash == hash);
+        let path = if hash == self.locks.present.summary.hash {
+            data.lock().to_owned()
+        } else if is_next_lock {
+            self.context.succession().output().join(names::LOCK)
+        } else {
+            succession::former_directory(data, hash).join(names::LOCK)
         };
         let mut file = File::open(path).ok()?;
+        file.seek(SeekFrom::Start(offset)).ok()?;
         let mut part = Vec::new();
-        file.seek(SeekFrom::Start(offset))
-            .and_then(|_| file.take(PART_BYTES as u64).read_to_end(&mut part))
-            .ok()?;
+        file.take(PART_BYTES as u64).read_to_end(&mut part).ok()?;
         Some(part)
     }
 
-    /// Finds out whether a peer keeps a parcel that this node has to replace. A label alone proves nothing, and must not make the node
-    /// seal shares that no backup needs.
-    pub(super) async fn look_for_own(&self, asked: Asked<'_>, news: &News) {
+    /// Finds out whether a peer stores a parcel of this node, which the node then has to replace. The parcel is downloaded and its
+    /// signature checked, because a false label must not make the node seal shares that no backup needs.
+    pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let is_known = self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
         if is_known {
             return;
         }
         let Some(label) = news.parcels.first() else { return };
-        let parcel =
-            asked.ask(&Request::Parcel(label.generation.lock)).await.and_then(|json| Parcel::parse(&json));
-        self.is_at_a_peer
-            .fetch_or(parcel.is_some_and(|parcel| parcel.label().node == self.me), Ordering::Relaxed);
+        let Some(json) = asked.ask(&Request::Parcel(label.generation.lock)).await else { return };
+        let Some(parcel) = Parcel::parse(&json) else { return };
+        if parcel.label().node == self.me {
+            self.is_at_a_peer.store(true, Ordering::Relaxed);
+        }
     }
 
-    /// Gives a peer the parcels that it takes and lacks. It may have lost its disk.
-    pub(super) async fn offer(&self, asked: Asked<'_>, news: &News) {
+    /// Sends a peer this node's parcels that the peer accepts but lacks, and notes which parcels the peer now stores.
+    pub(super) async fn send_parcels(&self, asked: Asked<'_>, news: &News) {
         let mut receipts = Vec::new();
         let wanted = self.locks.summaries().into_iter().filter(|own| news.locks.contains(&own.hash));
-        for label in wanted.filter_map(|own| self.label(&self.me, own.hash)).collect::<Vec<_>>() {
-            let send = async {
-                let parcel = block_in_place(|| self.get(&self.me, label.generation.lock))?;
-                asked.ask(&Request::Keep(Box::new(parcel))).await
-            };
-            if news.parcels.contains(&label) || send.await.is_some() {
+        let labels: Vec<Label> = wanted.filter_map(|own| self.label(&self.me, own.hash)).collect();
+        for label in labels {
+            if news.parcels.contains(&label) || self.send_parcel(asked, &label).await {
                 receipts.push(label);
             }
         }
         self.receipts.lock().insert(asked.peer, receipts);
+    }
+
+    /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
+    async fn send_parcel(&self, asked: Asked<'_>, label: &Label) -> bool {
+        let Some(parcel) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
+        asked.ask(&Request::Keep(Box::new(parcel))).await.is_some()
     }
 
     /// Deletes the parcels that nobody needs any more.
@@ -150,7 +161,7 @@ impl Parcels {
         );
     }
 
-    /// Seals this node's shares of the present or the next lock. It may take long.
+    /// Encrypts this node's key shares of the present or the next lock for `recipients`, and stores the parcel. This can be slow.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -158,36 +169,33 @@ impl Parcels {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let context = &self.context;
         let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
-            // A node with a next lock is open.
+            // A node with a next lock runs unconfined, so it can read the new keystores itself.
             Some((lock, next)) => {
                 parcel::seal(&context.config, &context.key, (&lock, next.lock.generation), true, recipients)?
             }
-            None => match Handle::current()
-                .block_on(context.keeper.ask(request::Request::Seal(recipients.to_vec())))?
-            {
-                request::Answer::Parcel(json) => {
-                    Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?
-                }
-                _ => return Err("the keeper has sealed nothing".into()),
-            },
+            None => {
+                let request = request::Request::Seal(recipients.to_vec());
+                let answer = Handle::current().block_on(context.keeper.ask(request))?;
+                let request::Answer::Parcel(json) = answer else {
+                    return Err("the keeper has sealed nothing".into());
+                };
+                Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?
+            }
         };
-        let own = self
-            .locks
-            .summaries()
-            .into_iter()
-            .find(|own| own.hash == hash)
-            .and_then(|own| own.position(&self.me));
+        let summary = self.locks.summaries().into_iter().find(|own| own.hash == hash);
+        let position = summary.and_then(|summary| summary.position(&self.me));
         tracing::info!(
             topic = "backup",
             backups = recipients.len(),
             "this node seals its key shares for its older backups"
         );
-        self.store.lock().put(own.ok_or("the node is not in that lock")?, &parcel)?;
+        self.store.lock().put(position.ok_or("the node is not in that lock")?, &parcel)?;
         self.sealed.send_replace(());
         Ok(())
     }
 
-    /// Whether older backups would restore the key shares of the latest lock, for the status. `labels` are those on the disk.
+    /// Describes for the status which peers store this node's parcel of the `latest` lock. Older backups need that parcel to restore the
+    /// node. `labels` lists the parcels on this node's disk.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();

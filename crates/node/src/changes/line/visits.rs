@@ -1,4 +1,4 @@
-//! Visits the nodes to which this one has no connection: absent peers, and operators that the cluster has removed.
+//! Visits the nodes that are not connected to this node: absent peers, and operators that the cluster has removed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,14 +16,14 @@ use super::messages::{Asked, LANE, LIMITS};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, Line};
 use crate::changes::context::Context;
 
-/// The longest pause between the visits of a node that was not restored. Mostly an absent node is just off.
+/// The longest pause between two visits by a node that was not restored. It is long because an absent node is usually just switched off.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
 impl Line {
-    /// Visits the peers that stay away, and soon again when one of them announces other key shares.
+    /// Visits the disconnected peers at growing intervals. The interval is reset when a peer announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         let longest_pause = if *is_restored { LONGEST_PAUSE } else { LONGEST_VISIT_PAUSE };
@@ -48,22 +48,22 @@ impl Line {
         }
     }
 
-    /// Visits each removed operator until its node has shown that it knows the end of its shares. That node may have the only open port
-    /// among the operators that it knows, so it can ask nobody. The visits do not end by themselves, because its old machine may return at
-    /// any time.
-    pub(super) async fn keep_telling_removed(&self) {
-        let mut told = BTreeSet::new();
+    /// Visits each removed operator's node until that node has the proof that its key shares have ended. The removed node may be unable to
+    /// dial any operator that it knows, so it cannot ask for the proof. There is no time limit, because its machine may return at any time.
+    pub(super) async fn keep_informing_removed(&self) {
+        let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
         loop {
             sleep(pause).await;
             pause = LONGEST_VISIT_PAUSE.min(2 * pause);
-            let untold = &self.context.ends.watch().borrow().removed_nodes() - &told;
-            if !untold.is_empty() {
-                told.extend(self.visit_removed(untold).await);
+            let uninformed = &self.context.ends.watch().borrow().removed_nodes() - &informed;
+            if !uninformed.is_empty() {
+                informed.extend(self.visit_removed(uninformed).await);
             }
         }
     }
 
+    /// Connects to the absent peers as a visitor, and exchanges news with each peer that can be reached.
     async fn visit_peers(&self, absent: &[PeerIndex]) {
         let mut visited = Vec::new();
         for peer in self.context.peers.iter().filter(|peer| absent.contains(&peer.index)) {
@@ -72,16 +72,16 @@ impl Line {
             visited.push(PeerConfig { addresses, ..peer.clone() });
         }
         let Some(host) = self.start_visit(visited).await else { return };
-        let talk = async |peer: &PeerIndex| {
+        let visit = async |peer: &PeerIndex| {
             if let Some(asked) = reach(&host, *peer).await {
-                self.talk(asked).await;
+                self.exchange_news(asked).await;
             }
         };
-        join_all(absent.iter().map(talk)).await;
+        join_all(absent.iter().map(visit)).await;
         host.shutdown().await;
     }
 
-    /// Returns the nodes that lack no proof.
+    /// Visits the nodes of removed operators, and sends them the proofs that they lack. Returns the nodes that already had all proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
@@ -92,18 +92,18 @@ impl Line {
             visited.push(PeerConfig { index, public_key, addresses, name: None });
         }
         let Some(host) = self.start_visit(visited.clone()).await else { return Vec::new() };
-        let tell = async |node: &PeerConfig| {
+        let inform = async |node: &PeerConfig| {
             let news = self.exchange_ends(reach(&host, node.index).await?, &node.public_key).await?;
             let has_lacked_proof = self.context.ends.watch().borrow().proofs_for(&news.unsettled).is_some();
-            // The next visit shows whether the proof has arrived.
+            // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
             if has_lacked_proof { None } else { Some(node.public_key) }
         };
-        let told = join_all(visited.iter().map(tell)).await;
+        let informed = join_all(visited.iter().map(inform)).await;
         host.shutdown().await;
-        told.into_iter().flatten().collect()
+        informed.into_iter().flatten().collect()
     }
 
-    /// Starts a host with this node's identity as a visitor, which dials these nodes.
+    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();
@@ -126,6 +126,7 @@ impl Line {
     }
 }
 
+/// Waits up to `DIAL_PATIENCE` for a connection to the peer.
 async fn reach(host: &Host, peer: PeerIndex) -> Option<Asked<'_>> {
     timeout(DIAL_PATIENCE, host.session(peer, None)).await.ok()?;
     Some(Asked { host, peer })
