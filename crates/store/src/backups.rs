@@ -1,5 +1,5 @@
-//! What a node's directory remembers of backups: of which lock the latest one was made, that the node was restored from one, and that
-//! its operator has confirmed the restored key shares. These notes lie beside the ledger.
+//! The files in which a node notes its backups: which lock the latest backup has, whether the node was restored, and whether the operator
+//! has confirmed the restored key shares. These files are in the slashing ledger's directory.
 
 use std::fs;
 
@@ -11,31 +11,37 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 const RESTORED_TEXT: &str =
     "This node was restored from a backup. It deletes this file when it has made sure that it may sign.\n";
 
-/// Notes that a backup with this lock exists, and of which locks it has all of the node's key shares.
+/// Notes that a backup of the lock `lock_hash` exists. `with_shares` lists the locks for which the backup has all of the node's key shares.
 ///
 /// # Errors
 /// A note cannot be written.
 pub fn note_backup(data: &DataDirectory, lock_hash: Root, with_shares: &[Root]) -> Result<(), Error> {
     let write = |name, hashes: &[Root]| {
         let lines: Vec<String> = hashes.iter().map(|hash| format!("{hash}\n")).collect();
-        // Another user may make the backup, and the node has to read this.
+        // The file is readable by all, because the backup may be made by another user than the node's.
         directory::replace_file(&data.path(name), lines.concat().as_bytes(), 0o644)
     };
-    write(names::BACKED_UP_SHARES, with_shares).and_then(|()| write(names::LAST_BACKUP, &[lock_hash]))
+    write(names::BACKED_UP_SHARES, with_shares)?;
+    write(names::LAST_BACKUP, &[lock_hash])
 }
 
 /// Whether the latest backup is known to have all of the node's key shares of this lock.
 pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
-    names_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
+    note_lists_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
 }
 
-/// Why the node of this lock needs a backup, with what to do. `None` if it has one. `next` is the lock that waits for the switch.
+/// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the lock that
+/// waits for the switch.
 pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<&'static str> {
-    match names_lock(data, names::LAST_BACKUP, lock_hash) {
-        _ if has_shares(data, next.unwrap_or(lock_hash)) => None,
-        _ if next.is_some() => Some(
+    if has_shares(data, next.unwrap_or(lock_hash)) {
+        return None;
+    }
+    if next.is_some() {
+        return Some(
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
-        ),
+        );
+    }
+    match note_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
             "The cluster has changed since the last backup of this node. Run `phalanx backup`, and keep the older backups too.",
@@ -44,18 +50,18 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
     }
 }
 
-/// Whether the node was restored from a backup of another lock than this one.
+/// Whether the node was restored from a backup of a different lock, and has since caught up to the lock `lock_hash`.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
-    data.standing().is_restored() && names_lock(data, names::LAST_BACKUP, lock_hash) == Some(false)
+    data.standing().is_restored() && note_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false)
 }
 
-/// `None` if the note cannot be read.
-fn names_lock(data: &DataDirectory, note: &str, lock_hash: Root) -> Option<bool> {
+/// Whether the file `note` lists this lock's hash. Returns `None` if the file cannot be read.
+fn note_lists_lock(data: &DataDirectory, note: &str, lock_hash: Root) -> Option<bool> {
     let note = cluster_files::read("note", &data.path(note), "", 1_024).ok()?;
     Some(String::from_utf8_lossy(&note).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Its start then includes the doppelganger check, also in releases that know no backups.
+/// Marks a node as restored. Also writes the marker of the doppelganger check, so that even a release without backups runs that check.
 ///
 /// # Errors
 /// The markers cannot be written.
@@ -64,13 +70,13 @@ pub fn mark_restored(data: &DataDirectory) -> Result<(), Error> {
     directory::replace_file(&data.path(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
 }
 
-/// Deletes the marker of a restored node. If that fails, the next start only ignores `--trust-ledger`.
+/// Deletes the markers of a restored node. Errors are ignored, because a leftover marker only makes the next start more cautious.
 pub fn remove_restored_marker(data: &DataDirectory) {
     let _ = fs::remove_file(data.path(names::RESTORED));
     let _ = fs::remove_file(data.path(names::SHARES_CONFIRMED));
 }
 
-/// Notes the operator's word, at this Unix time, that the key shares of this lock have not expired.
+/// Records the operator's confirmation that the key shares of this lock have not expired. `now` is in Unix seconds.
 ///
 /// # Errors
 /// The note cannot be written.
@@ -79,10 +85,12 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// When the operator has confirmed the key shares of this lock, in Unix seconds.
+/// Returns when the operator has confirmed the key shares of this lock, in Unix seconds.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
-    String::from_utf8(note).ok()?.strip_prefix(&lock_hash.to_string())?.trim().parse().ok()
+    let text = String::from_utf8(note).ok()?;
+    let time = text.strip_prefix(&lock_hash.to_string())?;
+    time.trim().parse().ok()
 }
 
 #[cfg(test)]

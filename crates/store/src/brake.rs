@@ -1,5 +1,6 @@
-//! The two files of a node's brake. Only the node writes the slashed validators, and only the operator's command those that are
-//! acknowledged, so neither can overwrite the other. Both outlive every switch, and backups have them.
+//! The two files of the brake, which halts signing after a slashing. The node writes the list of slashed validators, and the operator's
+//! command writes the list of acknowledged validators, so neither overwrites the other. Both files survive a change of the lock, and are
+//! part of backups.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The longest file, which has room for more than a million validators.
+/// The maximum size of a file of the brake, which is enough for more than a million validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Another user may run the command, and the node has to read what that writes.
+/// The files are readable by all, because the operator's command may run as another user than the node.
 const MODE: u32 = 0o644;
 
 #[derive(Serialize, Deserialize)]
@@ -22,10 +23,10 @@ struct Content {
     validators: BTreeSet<ValidatorIndex>,
 }
 
-/// The brake of the node with this ledger.
+/// Reads the slashed and the acknowledged validators from the node's data directory. A missing file counts as an empty list.
 ///
 /// # Errors
-/// A file is there and cannot be read. The node must not take that for a released brake.
+/// A file exists but cannot be read. The caller must not treat this as a released brake.
 pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     Ok(BrakeRecord {
         slashed: read_file(&data.path(names::BRAKE))?,
@@ -49,19 +50,19 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }
 
-/// The files that exist, for the directory of a changed cluster.
+/// Returns copies of the brake's non-empty files, for the new data directory of a changed cluster.
 ///
 /// # Errors
 /// As [`read`].
 pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
     let BrakeRecord { slashed, acknowledged } = read(data)?;
-    let lists = [(names::BRAKE, slashed), (names::BRAKE_ACKNOWLEDGED, acknowledged)].into_iter();
-    let copy = |(name, validators): (&str, _)| Artefact {
-        path: name.to_owned(),
-        mode: MODE,
-        bytes: json(validators).into(),
-    };
-    Ok(lists.filter(|(_, validators)| !validators.is_empty()).map(copy).collect())
+    let mut files = Vec::new();
+    for (name, validators) in [(names::BRAKE, slashed), (names::BRAKE_ACKNOWLEDGED, acknowledged)] {
+        if !validators.is_empty() {
+            files.push(Artefact { path: name.to_owned(), mode: MODE, bytes: json(validators).into() });
+        }
+    }
+    Ok(files)
 }
 
 /// Stores the validators for which the brake has engaged.

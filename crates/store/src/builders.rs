@@ -1,14 +1,14 @@
-//! The builders of a node: the cluster's list in its file, and a builder that an operator names by a URL.
+//! Stores the cluster's list of builders, and parses the builders that an operator names by URL.
 
 use cluster::builders::{Builder, BuilderList, DATA_MAX};
 use url::Url;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The longest file that is read. The longest valid list takes 10 KB.
+/// The maximum size of the file of builders. The longest valid list takes 10 KB.
 const MAX_BYTES: usize = 64 << 10;
 
-/// The list that is beside this ledger. A missing or damaged file stands for no list, since the peers tell the list again.
+/// Reads the cluster's list of builders. A missing or damaged file gives an empty list, because the peers report the list again.
 pub fn read(data: &DataDirectory) -> BuilderList {
     let Ok(json) = cluster_files::read("builders", &data.path(names::BUILDERS), "", MAX_BYTES) else {
         return BuilderList::default();
@@ -19,7 +19,7 @@ pub fn read(data: &DataDirectory) -> BuilderList {
     }
 }
 
-/// Replaces the list that is beside this ledger.
+/// Replaces the stored list of builders.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -28,11 +28,11 @@ pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
     directory::replace_file(&data.path(names::BUILDERS), &json, 0o644)
 }
 
-/// The builder at a URL, without keys or trust. The URL's fragment is the data to sign, as text or after `0x` in hexadecimal. Without a
-/// fragment the data is the host name.
+/// Parses a builder's URL into a builder without keys or trust. The URL's fragment is the data to sign, as text or as hex after `0x`.
+/// Without a fragment, the data is the host name.
 ///
 /// # Errors
-/// The URL has no host, or a fragment that is no such data. The text does not repeat the URL, which may hold a password.
+/// The URL has no host, or its fragment is invalid. The message does not quote the URL, which may contain a password.
 pub fn from_url(url: &Url) -> Result<Builder, String> {
     let host = url.host_str().ok_or("a builder's address needs a host")?;
     let data = match url.fragment() {
@@ -49,7 +49,7 @@ pub fn from_url(url: &Url) -> Result<Builder, String> {
     }
     let mut address = url.clone();
     address.set_fragment(None);
-    // Beacon nodes append the path of the request.
+    // A trailing slash is removed, because beacon nodes append the path of the request.
     let url = address.as_str().trim_end_matches('/').to_owned();
     Ok(Builder { url, data, keys: Vec::new(), trusted_gwei: 0 })
 }

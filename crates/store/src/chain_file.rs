@@ -1,7 +1,7 @@
 //! What a node knows of its chain before it asks a beacon node: the built-in table, and a file next to the slashing ledger.
 //!
-//! It is a file of its own, so that commands can read it while the node holds the ledger, and earlier releases still open the
-//! ledger.
+//! The chain's constants are not stored in the ledger. So commands can read them while the node has the ledger locked, and earlier releases
+//! can still open the ledger.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::{DataDirectory, Error, directory, names};
 
-/// Longest file that is read. It has about 8 kB.
+/// The maximum size of the chain's file, which normally has about 8 kB.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// The stored constants and forks of one node's chain.
@@ -23,7 +23,7 @@ pub struct ChainFile {
     path: PathBuf,
 }
 
-/// `genesis` and `spec` have the form of the Beacon API's answers.
+/// The JSON of the chain's file. `genesis` and `spec` have the form of the Beacon API's responses.
 #[derive(Serialize, Deserialize)]
 struct Content {
     genesis: Genesis,
@@ -33,26 +33,28 @@ struct Content {
     announcements: Vec<Announcement>,
 }
 
-/// The built-in constants of the public network with this genesis fork version, if there are any.
+/// Returns the built-in constants of the public network with this genesis fork version, if there are any.
 pub fn built_in(network: Version) -> Option<KnownChain> {
     Network::from_fork_version(network)?.chain()
 }
 
 impl ChainFile {
-    /// The file in the directory of this one: the slashing ledger, or the cluster lock where a command knows no ledger.
+    /// Returns the chain's file in this data directory.
     pub fn of(data: &DataDirectory) -> ChainFile {
         ChainFile { path: data.path(names::CHAIN) }
     }
 
-    /// Where it is.
+    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What is known of the chain with this genesis fork version. `None` if it is not built in, and no node has run here.
+    /// Returns the constants and forks of the chain with this genesis fork version. Returns `None` if the chain is neither built in nor
+    /// stored.
     ///
-    /// For a public network the file only adds later forks, and is left out if it contradicts the built-in table. But a file with
-    /// another genesis validators root describes a test chain that borrows the fork version. No node writes such a file itself.
+    /// For a public network, the file can only add later forks, and is ignored if it contradicts the built-in table. The exception is a
+    /// file with another genesis validators root, which describes a test chain that reuses the fork version. A node never writes such a
+    /// file itself.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or of another network.
@@ -98,7 +100,7 @@ impl ChainFile {
         parse(&json, network).map(Some).map_err(invalid)
     }
 
-    /// Stores the chain that a node begins to follow. To be called when the slashing ledger has accepted its network, and before anything
+    /// Stores the chain's constants at the node's start. Call this after the slashing ledger has accepted the network, and before anything
     /// is signed.
     ///
     /// # Errors
@@ -121,7 +123,7 @@ impl ChainFile {
     }
 }
 
-/// The content of the file for this chain.
+/// Returns the JSON of the chain's file.
 pub fn to_json(chain: &KnownChain) -> String {
     let spec = chain.spec.to_api().into_iter().map(|(key, value)| (key, Value::from(value))).collect();
     let content = Content {
@@ -133,7 +135,7 @@ pub fn to_json(chain: &KnownChain) -> String {
     serde_json::to_string_pretty(&content).expect("text and numbers always make JSON")
 }
 
-/// The reverse of [`to_json`], for the chain with this genesis fork version.
+/// Parses the JSON that [`to_json`] has made, and checks that it is for the chain with this genesis fork version.
 ///
 /// # Errors
 /// The content is too long, damaged or of another network.

@@ -1,7 +1,7 @@
-//! The suggestions for the node's cluster lock, and all that was said about them: one file for each statement.
+//! Stores the suggested changes for the node's cluster lock, with one file for each statement.
 //!
-//! The directory is also how commands reach the node. They write a statement, and the node finds it within a second, or at its
-//! next start. A file is written once and never changed.
+//! The operator's commands also reach the node through this directory. A command writes a statement, and the node finds the file within a
+//! second, or at its next start. A file is never changed once it is written.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -17,31 +17,31 @@ use eth::{Root, SignatureBytes};
 use crate::succession::Succession;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
 
-/// After a suggestion's hash: the operator has approved it on this machine. The file holds the signatures of its shares, if the
-/// change needs any, until enough operators have approved.
+/// The ending of the file that shows that the operator has approved a suggestion on this machine. The file holds the operator's partial
+/// signatures, if the change needs any, until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
-/// After a suggestion's hash: this node has carried it out.
+/// The ending of the file that shows that this node has carried out a suggestion.
 const DONE: &str = "done.json";
 
-/// A node's board with its files.
+/// A board of suggestions, together with the files that store it.
 pub struct StoredBoard {
-    /// The suggestions. What its methods return has to go to [`StoredBoard::store`].
+    /// The board. Every statement that its methods return must be passed to [`StoredBoard::store`].
     pub board: Board,
     directory: PathBuf,
-    /// The files that the board has got, or that are of no use.
+    /// The names of the files that need not be read again, because the board has accepted them or refused them for good.
     known: BTreeSet<String>,
 }
 
-/// Keeps the node and other commands from deciding anything until it is dropped.
+/// A lock on the directory of suggestions. Until it is dropped, no other process acts on a suggestion.
 #[derive(Debug)]
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
 impl StoredBoard {
-    /// Reads the board of the node with this slashing ledger. Writes nothing.
+    /// Reads the board from the node's data directory, without writing anything.
     ///
     /// # Errors
-    /// The key is of no operator of the lock, or the directory cannot be read.
+    /// The key belongs to no operator of the lock, or the directory cannot be read.
     pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredBoard, Error> {
         let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
         let invalid =
@@ -55,15 +55,15 @@ impl StoredBoard {
         Ok(stored)
     }
 
-    /// The directory of this lock's files. It is deleted when the node takes another lock.
+    /// Returns the directory with the suggestions for this lock. It is deleted when the node switches to another lock.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Reads the files that others have written meanwhile. Returns whether there were any.
+    /// Loads the files that other processes have written since the last call. Returns whether there were any.
     ///
     /// # Errors
-    /// The directory or one of its files cannot be read. The other files are taken.
+    /// The directory or one of its files cannot be read. The readable files are loaded anyway.
     pub fn refresh(&mut self, now: u64) -> Result<bool, Error> {
         let new: Vec<String> = self.files()?.into_iter().filter(|name| !self.known.contains(name)).collect();
         let mut statements = Vec::new();
@@ -76,24 +76,18 @@ impl StoredBoard {
         }
         statements.sort_by_key(|(statement, _)| statement.as_ref().map(Statement::kind));
         for (statement, name) in statements {
-            // A damaged statement comes again from a peer. One that waits for its suggestion, for approvals or for the clock is read again.
-            let is_ahead =
-                |statement: &Statement| matches!(&statement.body, Body::Suggestion(one) if one.created > now);
-            let waits = statement.is_some_and(|statement| {
-                let is_ahead = is_ahead(&statement);
-                self.board
-                    .take(statement, now)
-                    .is_err_and(|why| is_ahead || matches!(why, Refusal::Unknown | Refusal::Misplaced))
-            });
-            if !waits {
+            // A damaged file is not read again, because a peer sends its statement again.
+            let must_retry = statement.is_some_and(|statement| self.add_or_postpone(statement, now));
+            if !must_retry {
                 self.known.insert(name.clone());
             }
         }
         for name in &new {
-            // A suggestion may come after its notes, if a peer has to send it again.
-            let Some((id, ending)) = split(name).filter(|(id, _)| self.board.entry(*id).is_some()) else {
+            let Some((id, ending)) = parse_file_name(name) else { continue };
+            // If a peer has yet to send the suggestion again, its notes are read in a later call.
+            if self.board.entry(id).is_none() {
                 continue;
-            };
+            }
             match ending {
                 CONSENT => self.board.note_consent(id),
                 DONE => self.board.finish(id),
@@ -101,21 +95,37 @@ impl StoredBoard {
             }
             self.known.insert(name.clone());
         }
-        failure.map_or(Ok(new.iter().any(|name| self.known.contains(name))), Err)
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        Ok(new.iter().any(|name| self.known.contains(name)))
     }
 
-    /// Waits until no other process decides anything, and reads what they have written.
+    /// Adds a stored statement to the board. Returns true if the board refuses the statement now but may accept it later, because its
+    /// suggestion or approvals are still missing, or because it is dated ahead of the clock.
+    fn add_or_postpone(&mut self, statement: Statement, now: u64) -> bool {
+        let is_dated_ahead =
+            matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
+        match self.board.take(statement, now) {
+            Ok(_) => false,
+            Err(Refusal::Unknown | Refusal::Misplaced) => true,
+            Err(_) => is_dated_ahead,
+        }
+    }
+
+    /// Locks the directory of suggestions, waiting for other processes if necessary, and then loads their new files.
     ///
     /// # Errors
     /// The directory cannot be made or read.
     pub fn claim(&mut self, now: u64) -> Result<Claim, Error> {
         let file = self.open_directory()?;
-        // Some file systems have no locks.
+        // An error is ignored, because some file systems do not support locks.
         let _ = file.lock();
-        self.refresh(now).map(|_| Claim(file))
+        self.refresh(now)?;
+        Ok(Claim(file))
     }
 
-    /// Like [`StoredBoard::claim`], but does not wait: `None` if another process has the claim.
+    /// Like [`StoredBoard::claim`], but returns `None` instead of waiting if another process holds the lock.
     ///
     /// # Errors
     /// The directory cannot be made or read.
@@ -124,10 +134,11 @@ impl StoredBoard {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Ok(None);
         }
-        self.refresh(now).map(|_| Some(Claim(file)))
+        self.refresh(now)?;
+        Ok(Some(Claim(file)))
     }
 
-    /// Stores a statement that the board has taken or made.
+    /// Stores a statement that the board has accepted or signed.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -143,8 +154,8 @@ impl StoredBoard {
         self.write(statement.id(), &format!("{kind}-{}.json", statement.operator), &statement.to_json())
     }
 
-    /// Stores the result of [`Board::approve`], with the signatures that the node is to release when enough operators have
-    /// approved. A ceremony has none.
+    /// Stores the result of [`Board::approve`], with the partial signatures that the node releases once enough operators have approved. A
+    /// change that needs a ceremony has no such signatures.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -158,10 +169,10 @@ impl StoredBoard {
         self.store(approval)
     }
 
-    /// The signatures that the operator made when it approved.
+    /// Reads the partial signatures that the operator made when approving the suggestion.
     ///
     /// # Errors
-    /// Their file is missing or damaged.
+    /// The file of the signatures is missing or damaged.
     pub fn held_signatures(&self, id: Id) -> Result<Vec<SignatureBytes>, Error> {
         let name = format!("{}.{CONSENT}", id.hex());
         let invalid = |error: serde_json::Error| Error::Invalid {
@@ -172,12 +183,12 @@ impl StoredBoard {
         serde_json::from_slice(&self.read(&name)?).map_err(invalid)
     }
 
-    /// Deletes the signatures of a suggestion that is closed.
+    /// Deletes the operator's consent to a closed suggestion, together with the partial signatures in that file.
     pub fn drop_held_signatures(&mut self, id: Id) {
         let name = format!("{}.{CONSENT}", id.hex());
         self.board.drop_consent(id);
         if self.known.remove(&name) {
-            // If that fails, the next `refresh` finds the file, and the caller tries again.
+            // If the removal fails, the next `refresh` finds the file again, and the caller retries.
             let _ = fs::remove_file(self.directory.join(name));
         }
     }
@@ -191,10 +202,10 @@ impl StoredBoard {
         self.write(id, DONE, b"{}")
     }
 
-    /// Deletes the files of suggestions that are over. The caller has the claim.
+    /// Deletes the files of suggestions that expired long ago. The caller must hold the [`Claim`].
     pub fn sweep(&mut self, now: u64) {
-        let over = self.board.sweep(now);
-        // The board may also lack a suggestion because the clock is behind, so its files stay for as long as any can matter.
+        let expired = self.board.sweep(now);
+        // A slow clock can also keep a suggestion off the board. So its files stay until even the longest-lived suggestion would be over.
         let is_old = |path: &Path| {
             let written = path.metadata().and_then(|file| file.modified()).ok();
             let written = written.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
@@ -202,23 +213,24 @@ impl StoredBoard {
         };
         for name in self.files().unwrap_or_default() {
             let path = self.directory.join(&name);
-            let unknown = split(&name).filter(|(id, _)| self.board.entry(*id).is_none());
-            if unknown.is_some_and(|(id, ending)| {
-                over.contains(&id) || is_old(&path) || (ending == CONSENT && self.is_refused(id))
-            }) {
+            let Some((id, ending)) = parse_file_name(&name) else { continue };
+            if self.board.entry(id).is_some() {
+                continue;
+            }
+            if expired.contains(&id) || is_old(&path) || (ending == CONSENT && self.is_refused(id)) {
                 let _ = fs::remove_file(path);
                 self.known.remove(&name);
             }
         }
     }
 
-    /// Whether the board has refused this stored suggestion for good, as one that expired while the node was off.
+    /// Whether the board has refused this stored suggestion for good, for example because it expired while the node was off.
     fn is_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         self.known.range(prefix.clone()..).next().is_some_and(|name| name.starts_with(&prefix))
     }
 
-    /// The names of the files that belong to a suggestion.
+    /// Returns the names of all files in the directory that belong to a suggestion.
     fn files(&self) -> Result<Vec<String>, Error> {
         let entries = match fs::read_dir(&self.directory) {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -230,7 +242,7 @@ impl StoredBoard {
             })?,
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| name.ends_with(".json") && split(name).is_some()).collect())
+        Ok(names.filter(|name| name.ends_with(".json") && parse_file_name(name).is_some()).collect())
     }
 
     fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
@@ -257,37 +269,51 @@ impl StoredBoard {
     }
 }
 
-/// Whether a file of this name is the operator's consent, or its draft. Some file systems ignore the case.
+/// Whether a file name may refer to an operator's consent or to its temporary file. Some file systems ignore case or normalise Unicode, so
+/// any spelling of the ending counts, and so does any name that is not ASCII.
 pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }
 
-/// Whether the operator has approved a ceremony on this machine whose suggestion has not expired.
+/// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
 ///
-/// A confined node can write any statement, but no consent. So only a suggestion counts whose hash is in the name of a consent.
+/// A confined node can write any statement, but cannot write a consent. So a suggestion counts only if a consent file has its hash.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
-    let list =
-        |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-    let is_ceremony = |id: Id, path: &Path| {
-        let json = cluster_files::read("statement", path, "", STATEMENT_BYTES).ok();
-        let statement = json.and_then(|json| serde_json::from_slice::<Statement>(&json).ok());
-        statement.filter(|statement| statement.id() == id).is_some_and(|statement| {
-            matches!(statement.body, Body::Suggestion(one) if now < one.expires && matches!(one.content.ceremony(), Ok(Some(_))))
-        })
-    };
-    list(&data.path(names::CHANGES)).any(|directory| {
-        let files: Vec<PathBuf> = list(&directory).collect();
-        let named = || files.iter().filter_map(|path| Some((split(path.file_name()?.to_str()?)?, path)));
-        let approved: BTreeSet<Id> =
-            named().filter(|((_, ending), _)| *ending == CONSENT).map(|((id, _), _)| id).collect();
-        named().any(|((id, ending), path)| {
-            approved.contains(&id) && ending.starts_with("suggestion-") && is_ceremony(id, path)
-        })
-    })
+    list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
 
-/// The suggestion of a file, and the rest of its name.
-fn split(name: &str) -> Option<(Id, &str)> {
+/// Whether this directory of one lock's suggestions has an unexpired suggestion of a ceremony, with the operator's consent.
+fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
+    let mut approved = BTreeSet::new();
+    let mut suggestions = Vec::new();
+    for path in list_paths(directory) {
+        let Some(name) = path.file_name().and_then(|name| name.to_str()) else { continue };
+        let Some((id, ending)) = parse_file_name(name) else { continue };
+        if ending == CONSENT {
+            approved.insert(id);
+        } else if ending.starts_with("suggestion-") {
+            suggestions.push((id, path));
+        }
+    }
+    suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
+}
+
+/// Whether the file holds the suggestion with this ID, and that suggestion needs a ceremony and has not expired.
+fn is_unexpired_ceremony(id: Id, path: &Path, now: u64) -> bool {
+    let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
+    let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
+    let Body::Suggestion(suggestion) = &statement.body else { return false };
+    statement.id() == id && now < suggestion.expires && matches!(suggestion.content.ceremony(), Ok(Some(_)))
+}
+
+/// Returns the paths in a directory, or none if the directory cannot be read.
+fn list_paths(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    entries.flatten().map(|entry| entry.path()).collect()
+}
+
+/// Splits a file name into the suggestion's ID and the ending after the first dot.
+fn parse_file_name(name: &str) -> Option<(Id, &str)> {
     let (hex, ending) = name.split_once('.')?;
     Some((Id(Root(const_hex::decode_to_array(hex).ok()?)), ending))
 }

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub use custody::EpochClock;
 use duty::Time;
 
-/// Limits one correction. Wall clocks jump; slots must not.
+/// The largest single correction of the clock, so that a jump of the wall clock does not make the slots jump.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
 
-/// A difference between wall time and this clock that is logged as a warning.
+/// The drift between wall time and this clock from which a warning is logged.
 pub const WARN_DRIFT_NS: i64 = 100_000_000;
 
 /// Time since genesis that never runs backwards. Clones share their corrections.
@@ -23,7 +23,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock for a chain with this genesis, in Unix seconds.
+    /// Creates a clock for a chain with this genesis time, in Unix seconds.
     pub fn new(genesis_time_s: u64) -> Clock {
         let genesis_ns = i128::from(genesis_time_s) * 1_000_000_000;
         let clock = Clock { origin: Instant::now(), offset_ns: Arc::default(), genesis_ns };
@@ -31,12 +31,12 @@ impl Clock {
         clock
     }
 
-    /// The current time.
+    /// Returns the current time.
     pub fn now(&self) -> Time {
         self.at(Instant::now())
     }
 
-    /// The time of an instant.
+    /// Converts an instant to the time since genesis.
     pub fn at(&self, instant: Instant) -> Time {
         let elapsed = instant.saturating_duration_since(self.origin).as_nanos();
         Time(
@@ -44,7 +44,7 @@ impl Clock {
         )
     }
 
-    /// The instant of a time; now, if it has passed.
+    /// Converts a time since genesis to an instant. A time in the past gives the current instant.
     pub fn instant(&self, time: Time) -> Instant {
         let ahead = time.0.saturating_sub(self.now().0).max(0);
         Instant::now() + Duration::from_nanos(ahead.unsigned_abs())
@@ -55,8 +55,8 @@ impl Clock {
         tokio::time::sleep_until(self.instant(Time(time_ns)).into())
     }
 
-    /// Moves the clock a little towards wall time, unless they differ by `far_off_ns` or more: then one of the two is
-    /// wrong. Returns how far wall time is ahead, in nanoseconds.
+    /// Moves the clock a little towards wall time, and returns how far wall time was ahead, in nanoseconds. A drift of `far_off_ns` or more
+    /// is not corrected, because it is unclear which clock is wrong.
     pub fn correct(&self, far_off_ns: i64) -> i64 {
         let drift = self.behind_ns();
         if drift.abs() < far_off_ns {
@@ -65,12 +65,12 @@ impl Clock {
         drift
     }
 
-    /// Moves the clock forward at once, but never beyond wall time.
+    /// Moves the clock forward by `by_ns` in one step, but never beyond wall time.
     pub fn catch_up(&self, by_ns: i64) {
         self.offset_ns.fetch_add(by_ns.min(self.behind_ns()).max(0), Ordering::Relaxed);
     }
 
-    /// How far wall time is ahead, in nanoseconds.
+    /// Returns how far wall time is ahead, in nanoseconds.
     pub fn behind_ns(&self) -> i64 {
         self.wall_ns().saturating_sub(self.now().0)
     }
@@ -81,7 +81,7 @@ impl Clock {
     }
 }
 
-/// This machine's time, in Unix seconds.
+/// Returns this machine's time, in Unix seconds.
 pub fn unix_now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

@@ -25,7 +25,7 @@ use crate::formats::Format;
 
 pub use source::{load_cluster_file, load_definition, read_definition};
 
-/// Longest file with a private key.
+/// The maximum size of a private key's file.
 const MAX_KEY_BYTES: usize = 4096;
 
 /// Where a node's lock and key are, and how much of the lock is verified.
@@ -43,19 +43,19 @@ pub struct MembershipConfig {
 
 /// The cluster as this node sees it.
 pub struct Membership {
-    /// The cluster lock. It is verified unless the operator said otherwise, except for its builder registrations: see
+    /// The cluster lock, which is verified unless the operator skips the checks. Its builder registrations are verified later, by
     /// `registrations`.
     pub lock: Arc<Lock>,
     /// This node's key.
     pub key: NodeKey,
     /// This node's position among the operators.
     pub me: PeerIndex,
-    /// The number of its key shares.
+    /// The index of this node's key shares.
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// To be written when the builder registrations are verified too. `None` if it exists, or if the operator skips
-    /// the checks.
+    /// The marker to write once the builder registrations are verified too. `None` if the marker exists, or if the operator skips the
+    /// checks.
     pub(crate) marker: Option<VerifiedMarker>,
 }
 
@@ -63,8 +63,8 @@ impl Membership {
     /// Reads lock and key, and finds this node's position.
     ///
     /// # Errors
-    /// Lock or key cannot be read or is not valid, or they do not belong together ([`Error::ForeignKey`]). An unsafe
-    /// threshold is refused even with [`MembershipConfig::no_verify`].
+    /// The lock or the key is unreadable or invalid, or they do not belong together ([`Error::ForeignKey`]). An unsafe threshold is refused
+    /// even with [`MembershipConfig::no_verify`].
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
         let key = load_key(&config.private_key_file);
@@ -75,8 +75,9 @@ impl Membership {
             _ => None,
         };
         drop(json);
-        let is_known = marker.as_ref().is_some_and(VerifiedMarker::exists);
-        let keys = if is_known { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
+        // If an earlier start has verified exactly this lock file, the slow checks are skipped.
+        let was_verified = marker.as_ref().is_some_and(VerifiedMarker::exists);
+        let keys = if was_verified { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
         require_safe_threshold(&lock, config.data.lock())?;
         let key = key?;
         let share = own_share(&lock, &key, config)?;
@@ -87,21 +88,21 @@ impl Membership {
             share,
             lock_file: config.data.lock().to_owned(),
             keys: Arc::new(keys),
-            marker: if is_known { None } else { marker },
+            marker: if was_verified { None } else { marker },
         })
     }
 
-    /// The public keys of all validators.
+    /// Returns the public keys of all validators.
     pub fn key_table(&self) -> Arc<KeyTable> {
         Arc::clone(&self.keys)
     }
 
-    /// What the engine needs to know of each validator, as the lock has it.
+    /// Returns what the engine needs to know of each validator, as the lock has it.
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         validators(&self.lock)
     }
 
-    /// This node's share of each validator.
+    /// Returns this node's share of each validator.
     pub fn shares(&self) -> Vec<(GroupKey, ShareKey)> {
         let own = usize::from(self.me.0);
         let shares = self.lock.validators.iter();
@@ -109,8 +110,8 @@ impl Membership {
     }
 }
 
-/// Makes all checks of a start, on one thread, for the lock in the file `path`, which waits in `directory` for the switch. Leaves the
-/// marker there that the switch brings along, so that the start with that lock has nothing to verify.
+/// Verifies the next lock ahead of the switch, with all checks of a start, on one thread. `path` is the lock's file. Writes the marker of a
+/// verified lock into `directory`, so that the start after the switch has nothing to verify.
 ///
 /// # Errors
 /// A start would refuse the lock, or the key cannot be read.
@@ -124,9 +125,9 @@ pub(crate) fn verify_ahead(
     let with_wallets = !config.wallets_verified;
     let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), with_wallets);
     if !marker.exists() {
-        let is_made =
+        let is_wanted =
             |check: &Check| !config.no_verify && (with_wallets || *check != Check::WalletSignatures);
-        let checks = Vec::from_iter(Check::ALL.into_iter().filter(is_made));
+        let checks = Vec::from_iter(Check::ALL.into_iter().filter(is_wanted));
         let verified =
             next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
         verified.map_err(|error| invalid("next cluster lock", path, error))?;
@@ -138,11 +139,13 @@ pub(crate) fn verify_ahead(
     own_share(next, &key, config).map(drop)
 }
 
-/// Holds even if the operator skips the checks of the lock.
+/// Refuses a lock whose threshold is below the quorum or above the number of operators. This check runs even if the operator skips the
+/// other checks of the lock.
 fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     let threshold = lock.definition.threshold as usize;
     let operators = lock.definition.operators.len();
     let quorum = qbft::minimum_threshold(operators);
+    // Below the quorum, two sets of signers may share no honest node, so both could complete conflicting signatures.
     if threshold < quorum {
         return Err(Error::UnsafeThreshold { threshold, quorum, operators });
     }
@@ -161,7 +164,7 @@ fn own_share(lock: &Lock, key: &NodeKey, config: &MembershipConfig) -> Result<bl
     })
 }
 
-/// What the engine needs to know of each validator of the lock.
+/// Returns what the engine needs to know of each validator of the lock.
 pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     let configured = lock.validators.iter().map(|validator| {
         let fee_recipient = validator.fee_recipient.unwrap_or(Address::ZERO);
@@ -176,12 +179,12 @@ fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
         return key_table(lock, config.data.lock());
     }
-    let is_made = |check: &Check| match check {
+    let is_wanted = |check: &Check| match check {
         Check::WalletSignatures => !config.wallets_verified,
         check => *check != Check::Registrations,
     };
-    let checks: Vec<Check> = Check::ALL.into_iter().filter(is_made).collect();
-    table(lock, &checks, config.data.lock())
+    let checks: Vec<Check> = Check::ALL.into_iter().filter(is_wanted).collect();
+    verified_key_table(lock, &checks, config.data.lock())
 }
 
 /// Decodes the public keys of all validators of a lock. `path` is for the error.
@@ -189,10 +192,10 @@ fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
 /// # Errors
 /// A key is invalid, which only happens in a lock that was not verified.
 pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
-    table(lock, &[], path)
+    verified_key_table(lock, &[], path)
 }
 
-fn table(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
+fn verified_key_table(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
     let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
     let keys = keys.map_err(|error| invalid("cluster lock", path, error))?;
     let parsed = lock.validators.iter().zip(keys);
@@ -210,7 +213,7 @@ pub fn load_lock(path: &Path) -> Result<Lock, Error> {
     read_lock(path).map(|(lock, _)| lock)
 }
 
-/// The lock, and the bytes that it was read from.
+/// Reads and parses a cluster lock, and also returns the file's bytes.
 fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
     let missing = "Name the cluster lock with --lock-file; `phalanx create cluster` makes one";
     let json = read("cluster lock", path, missing, source::MAX_BYTES)?;
@@ -243,8 +246,7 @@ pub fn load_secret_key(what: &'static str, path: &Path, missing: &'static str) -
     NodeKey::from_text(&text).map_err(|error| invalid(what, path, error))
 }
 
-/// Reads a file of limited size. `missing` says what to do if it does not exist; for other errors that follows from
-/// the cause.
+/// Reads a file of at most `max_bytes`. `what` names the file in errors, and `missing` is the advice to give if the file does not exist.
 ///
 /// # Errors
 /// The file cannot be read, or is longer than `max_bytes`.
@@ -258,14 +260,14 @@ pub fn read(
     if path.metadata().is_ok_and(|file| file.is_file() && file.len() > max_bytes as u64) {
         return Err(too_long());
     }
-    // A pipe tells no length.
-    let limited = |file: File| {
-        // One byte more than the file has, so that the reader finds its end without growing the buffer.
+    // A pipe reports no length, so the read itself is limited too.
+    let read_limited = |file: File| {
+        // The buffer has one spare byte, so that the reader finds the end of the file without growing the buffer.
         let length = file.metadata().map_or(0, |data| data.len()).min(max_bytes as u64);
         let mut bytes = Vec::with_capacity(length as usize + 1);
         file.take(max_bytes as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
     };
-    let bytes = File::open(path).and_then(limited);
+    let bytes = File::open(path).and_then(read_limited);
     let bytes = bytes.map_err(|cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing })?;
     if bytes.len() > max_bytes { Err(too_long()) } else { Ok(bytes) }
 }
@@ -281,10 +283,12 @@ impl Workers for Cores {
     fn run_all(&self, pieces: usize, work: &(dyn Fn(usize) + Sync)) {
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(pieces);
         let next = AtomicUsize::new(0);
-        let take_pieces = || {
-            let pieces = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
-                .take_while(|piece| *piece < pieces);
-            pieces.for_each(work);
+        let take_pieces = || loop {
+            let piece = next.fetch_add(1, Ordering::Relaxed);
+            if piece >= pieces {
+                break;
+            }
+            work(piece);
         };
         std::thread::scope(|scope| {
             for _ in 1..threads {

@@ -1,4 +1,4 @@
-//! Finds the damaged files that a node passes over, so that checks and backups can name them.
+//! Finds damaged files that a node would ignore at its start, so that checks and backups can report them.
 
 use std::fs;
 use std::path::Path;
@@ -8,10 +8,10 @@ use serde::de::IgnoredAny;
 use crate::row::{Row, Shape};
 use crate::{DataDirectory, cluster_files, fees, names};
 
-/// The longest of these files that is read.
+/// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
 
-/// A sentence for each file that the node starts without, because it cannot use it.
+/// Returns a message for each damaged or unreadable file that the node would ignore at its start.
 pub fn passed_over(data: &DataDirectory, overrides: &Path) -> Vec<String> {
     let fees =
         fees::read(overrides).err().map(|error| format!("changed fee recipients do not count: {error}"));
@@ -28,6 +28,7 @@ pub fn passed_over(data: &DataDirectory, overrides: &Path) -> Vec<String> {
             Err(_) => vec![place],
         };
         let is_sound = |bytes: Vec<u8>| {
+            // The only directories that are checked are those of exits.
             if is_directory {
                 serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok()
             } else {
@@ -35,8 +36,9 @@ pub fn passed_over(data: &DataDirectory, overrides: &Path) -> Vec<String> {
             }
         };
         for path in paths {
-            // A running node may have deleted the file meanwhile.
-            if !cluster_files::read("the file", &path, "", MAX_BYTES).is_ok_and(is_sound) && path.exists() {
+            // A file that no longer exists is not reported, because a running node may have just deleted it.
+            let is_usable = cluster_files::read("the file", &path, "", MAX_BYTES).is_ok_and(is_sound);
+            if !is_usable && path.exists() {
                 found.push(format!(
                     "{} is damaged or cannot be read, so {consequence}. Put a copy back, or delete it",
                     path.display()

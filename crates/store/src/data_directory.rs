@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use crate::names::{self, TABLE};
 use crate::row::Place;
 
-/// The directory of a node. It has two parts if the slashing ledger lies apart from the cluster lock, as beside a read-only volume.
+/// The data directory of a node. It consists of two directories if the slashing ledger is kept apart from the cluster lock, for example
+/// because the lock is on a read-only volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataDirectory {
     lock: PathBuf,
@@ -13,27 +14,28 @@ pub struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// The directory of the node with this cluster lock and this slashing ledger.
+    /// Describes a data directory by the paths of its cluster lock and its slashing ledger.
     pub fn new(lock: impl Into<PathBuf>, ledger: impl Into<PathBuf>) -> DataDirectory {
         DataDirectory { lock: lock.into(), ledger: ledger.into() }
     }
 
-    /// A directory that has all files under their usual names.
+    /// Describes a data directory that has all files under their default names.
     pub fn at(directory: &Path) -> DataDirectory {
         DataDirectory::new(directory.join(names::LOCK), directory.join(names::LEDGER))
     }
 
-    /// The cluster lock.
+    /// Returns the path of the cluster lock.
     pub fn lock(&self) -> &Path {
         &self.lock
     }
 
-    /// The slashing ledger.
+    /// Returns the path of the slashing ledger.
     pub fn ledger(&self) -> &Path {
         &self.ledger
     }
 
-    /// The path of a name of [`TABLE`], or of a file in one of its directories. For a file with a flag of its own that is the default.
+    /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory. For most files that have their own flag,
+    /// this is the default path.
     ///
     /// # Panics
     /// The table lacks the name.

@@ -1,4 +1,4 @@
-//! Writes files and directories, among them those of a new cluster: completely or not at all.
+//! Writes files and directories atomically, including the directories of a new cluster.
 
 mod publish;
 
@@ -23,13 +23,13 @@ const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the nod
 
 /// Options for writing a new cluster.
 pub struct WriteOptions<'a> {
-    /// The signing history of its validators.
+    /// The signing history of the cluster's validators.
     pub history: &'a Interchange,
     /// Whether another client may still have the whole keys.
     pub is_split: bool,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
-    /// The passphrase of all keystores. Without one, each gets a password file.
+    /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,
     /// Called after each node with the number of written nodes and of all nodes. Returns whether to continue.
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
@@ -41,14 +41,14 @@ pub struct WriteOptions<'a> {
 /// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); the files
 /// cannot be written; or the caller stopped it ([`Error::Stopped`]).
 pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<(), Error> {
-    publish(directory, Leftover::Refuse, |draft| fill(draft, cluster, writing))
+    publish(directory, Leftover::Refuse, |draft| write_nodes(draft, cluster, writing))
 }
 
 /// The content of one node's directory.
 pub struct NodeFiles<'a> {
     /// The cluster lock.
     pub lock: &'a Lock,
-    /// How many of its last validators are new and need deposits.
+    /// How many validators at the end of the lock are new and need deposits.
     pub new_validators: usize,
     /// The network of the cluster.
     pub network: &'a Network,
@@ -56,17 +56,16 @@ pub struct NodeFiles<'a> {
     pub key: &'a NodeKey,
     /// The node's shares, in the lock's order.
     pub shares: &'a NodeShares,
-    /// The declared signing history of its validators. Without it the node does not start until the operator imports
-    /// one.
+    /// The declared signing history of the validators. Without a history, the node does not start until the operator imports one.
     pub history: Option<&'a Interchange>,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
-    /// The passphrase of all keystores. Without one, each gets a password file.
+    /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,
 }
 
-/// Writes one node's directory, which must not exist, or be empty. Replaces what a killed attempt left, so only one
-/// process may write to the same place.
+/// Writes one node's directory, which must be missing or empty. The leftovers of a killed attempt are replaced, so two processes must not
+/// write to the same directory at once.
 ///
 /// # Errors
 /// The directory is not free or cannot be created, or the files cannot be written.
@@ -74,7 +73,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// Like [`write_node`], with more files that appear together with the others.
+/// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
 ///
 /// # Errors
 /// See [`write_node`].
@@ -84,12 +83,13 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
         for Artefact { path, mode, bytes } in more {
             write_file(&draft.join(path), bytes, *mode)?;
         }
-        sync_directory(draft).map(|()| true)
+        sync_directory(draft)?;
+        Ok(true)
     })
 }
 
-/// Writes files, whose paths may lead through one directory, into a directory that must not exist, or be empty. `finish` adds to
-/// the draft. The result is complete or absent, and only this user can read it.
+/// Writes files into a directory that must be missing or empty. A file's path may include a subdirectory. `finish` can add more files to
+/// the draft before it is put in place. The directory appears completely or not at all, and only this user can read it.
 ///
 /// # Errors
 /// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); or the files cannot be
@@ -104,20 +104,25 @@ pub fn write_tree<'a>(
         let mut directories = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
-            for parent in
-                path.ancestors().skip(1).take_while(|parent| directories.insert(parent.to_path_buf()))
-            {
+            for parent in path.ancestors().skip(1) {
+                let is_new = directories.insert(parent.to_path_buf());
+                if !is_new {
+                    break;
+                }
                 make_private(parent)?;
             }
             write_file(&path, bytes, 0o600)?;
         }
         finish(draft)?;
-        directories.iter().try_for_each(|directory| sync_directory(directory)).map(|()| true)
+        for directory in &directories {
+            sync_directory(directory)?;
+        }
+        Ok(true)
     })
 }
 
-/// Writes all nodes. Returns `false` if the caller stopped it.
-fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
+/// Writes the directories of all nodes into the draft. Returns `false` if the progress callback has asked to stop.
+fn write_nodes(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
     let WriteOptions { history, is_split, protection, passphrase, progress } = writing;
     let lock = &cluster.lock;
     let network = &cluster.network;
@@ -139,7 +144,8 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
             return Ok(false);
         }
     }
-    sync_directory(draft).map(|()| true)
+    sync_directory(draft)?;
+    Ok(true)
 }
 
 fn fill_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
@@ -170,6 +176,7 @@ pub fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     write_owned_like(path, bytes, mode, None)
 }
 
+/// Like [`write_file`], but also tries to give the new file the owner and group of `model`.
 fn write_owned_like(path: &Path, bytes: &[u8], mode: u32, model: Option<&fs::Metadata>) -> Result<(), Error> {
     let opened = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = opened.map_err(|cause| write_error(path, cause))?;
@@ -177,7 +184,7 @@ fn write_owned_like(path: &Path, bytes: &[u8], mode: u32, model: Option<&fs::Met
         file.write_all(bytes)?;
         file.set_permissions(fs::Permissions::from_mode(mode))?;
         if let Some(model) = model {
-            // Only root can give a file away, and for other users it stays their own.
+            // An error is ignored, because only root can change a file's owner.
             let _ = std::os::unix::fs::fchown(&file, Some(model.uid()), Some(model.gid()));
         }
         file.sync_all()
@@ -200,7 +207,7 @@ fn write_error(path: &Path, cause: io::Error) -> Error {
     Error::Write { path: path.to_owned(), cause }
 }
 
-/// Declares that all validators have never signed: an EIP-3076 file without a network and validators.
+/// Returns the history that declares that no validator has ever signed: an EIP-3076 file with no network and no validators.
 pub fn empty_history() -> Interchange {
     Interchange::new(eth::Root::ZERO, Vec::new())
 }
@@ -230,12 +237,15 @@ pub fn write_new(
         }
         let is_complete =
             custody::write_directory_unless(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
-        sync_directory(draft).map(|()| is_complete)
+        sync_directory(draft)?;
+        Ok(is_complete)
     })
 }
 
-/// Replaces a file. After a crash it has its old content or the new one, unless no rename can replace it: a file that is mounted by
-/// itself, or a writable one in a read-only directory, is overwritten in place. A file of the directory's owner keeps that owner.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. If the old file belongs to the directory's
+/// owner, the new file gets that owner too.
+///
+/// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///
 /// # Errors
 /// The path names no file, or neither the file nor its directory can be written.
@@ -244,11 +254,12 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
         return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
     };
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
-    // A killed run may have left it. In a container every run has the same process id.
+    // A killed run may have left a draft of this name, because in a container every run has the same process ID.
     let _ = fs::remove_file(&draft);
-    // In a shared directory anybody could have put a file of this name, in order to get the new content.
+    // The old file's owner is kept only if it also owns the directory. In a shared directory, any user could have planted a file of this
+    // name to get the new content.
     let is_of_directorys_owner =
-        |file: &fs::Metadata| parent.metadata().is_ok_and(|it| it.uid() == file.uid());
+        |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let replaced = path.symlink_metadata().ok().filter(is_of_directorys_owner);
     let renamed = match write_owned_like(&draft, bytes, mode, replaced.as_ref()) {
         Err(Error::Write { cause, .. }) => Err(cause),
@@ -257,43 +268,48 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     };
     let Err(cause) = renamed else { return sync_directory(&parent) };
     let written = overwrite_instead(path, bytes, cause);
-    // Until here the draft has kept the content for the case of a crash. If its removal fails, the next run tries again.
+    // The draft is removed only now, so that a crash while overwriting does not lose the content.
     let _ = fs::remove_file(&draft);
     written
 }
 
-/// The name of the file that [`replace_file`] writes through a draft of this name.
+/// Returns the name of the file that a temporary file of [`replace_file`] will replace, or `None` if `draft` is no such file's name.
 pub fn drafted(draft: &str) -> Option<&str> {
     let (name, process) = draft.strip_prefix('.')?.rsplit_once(".draft-")?;
     let is_process_id = process.bytes().all(|byte| byte.is_ascii_digit());
     if is_process_id { Some(name) } else { None }
 }
 
-/// Lets the node read what a command has written as root. For any other user nothing changes.
+/// Gives a file to the owner of its directory, so that the node can read what a command has written as root. Has no effect for other users.
 pub fn give_to_owner_of_parent(path: &Path) {
     if let Ok(parent) = fs::metadata(path.with_file_name(".")) {
         let _ = std::os::unix::fs::lchown(path, Some(parent.uid()), Some(parent.gid()));
     }
 }
 
-/// Writes a file in place if the cause of a failed replacement is a mount or a closed directory. The file keeps its permissions.
+/// Overwrites a file in place after a rename has failed with `cause`, if the cause is a mount point or a read-only directory. The file
+/// keeps its permissions. Any other cause is returned as the error.
 pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
-    if !path.exists()
-        || !matches!(cause.kind(), ResourceBusy | CrossesDevices | ReadOnlyFilesystem | PermissionDenied)
-    {
+    let is_rename_impossible =
+        matches!(cause.kind(), ResourceBusy | CrossesDevices | ReadOnlyFilesystem | PermissionDenied);
+    if !path.exists() || !is_rename_impossible {
         return Err(write_error(path, cause));
     }
     let overwrite = || {
         let file = fs::OpenOptions::new().write(true).open(path)?;
         let former = fs::read(path)?;
-        // The file is never empty in between, and a full disk leaves room for what it held.
+        // The file is truncated only after the write. So it is never empty, and even on a full disk the former content can be put back.
         let put = |bytes: &[u8]| {
             file.write_all_at(bytes, 0)?;
             file.set_len(bytes.len() as u64)?;
             file.sync_all()
         };
-        put(bytes).inspect_err(|_| drop(put(&former)))
+        let result = put(bytes);
+        if result.is_err() {
+            let _ = put(&former);
+        }
+        result
     };
     overwrite().map_err(|cause| write_error(path, cause))
 }

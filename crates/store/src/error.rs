@@ -11,7 +11,7 @@ pub enum Error {
     Read {
         /// The kind of file.
         what: &'static str,
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The system's error.
         cause: io::Error,
@@ -33,7 +33,7 @@ pub enum Error {
         "cannot write {}: {cause}. {}", path.display(), custody::remedy(cause).unwrap_or("Check the path and the disk")
     )]
     Write {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The system's error.
         cause: io::Error,
@@ -49,9 +49,9 @@ pub enum Error {
     Invalid {
         /// The kind of file.
         what: &'static str,
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file's content.
         why: String,
     },
     /// The private key belongs to no operator of the cluster lock.
@@ -64,10 +64,10 @@ pub enum Error {
         key: PathBuf,
         /// The lock file.
         lock: PathBuf,
-        /// The lock's error.
+        /// Why the lock does not have the key.
         why: String,
     },
-    /// The threshold is unsafe.
+    /// The lock's threshold is below the quorum.
     #[error(
         "the lock's threshold {threshold} is below the quorum {quorum} of {operators} operators: an equivocating \
          operator could complete two conflicting signatures. Create the cluster with a threshold of {quorum}"
@@ -88,7 +88,7 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
-    /// The setting names no slashing ledger, and there is one beside the cluster lock.
+    /// There is no slashing ledger at the configured path, but there is one beside the cluster lock.
     #[error(
         "there is no slashing ledger at {}, but there is one at {}, where `phalanx restore` puts it too. If that is this node's latest \
          ledger, remove the setting --slashing-ledger-file",
@@ -96,7 +96,7 @@ pub enum Error {
         usual.display()
     )]
     LedgerElsewhere {
-        /// The path of the setting.
+        /// The configured path.
         path: PathBuf,
         /// The path beside the cluster lock.
         usual: PathBuf,
@@ -139,10 +139,10 @@ pub enum Error {
         path: PathBuf,
         /// The declared history.
         declaration: PathBuf,
-        /// Why it cannot be marked.
+        /// Why the history cannot be marked as imported.
         cause: io::Error,
     },
-    /// The declared history is imported but cannot be marked so.
+    /// The declared history was imported, but its file cannot be renamed to mark that.
     #[error(
         "imported the signing history {} into the slashing ledger, but cannot rename it: {cause}. {}",
         path.display(), custody::remedy(cause).unwrap_or("Make its directory writable")
@@ -181,12 +181,12 @@ pub enum Error {
     /// The slashing ledger cannot be read or written.
     #[error("slashing ledger {}: {cause}", path.display())]
     LedgerRules {
-        /// Its path.
+        /// The ledger's path.
         path: PathBuf,
         /// What is wrong.
         cause: slashing::Error,
     },
-    /// The node that has the slashing ledger does not hand it out.
+    /// The slashing ledger's content cannot be read from its running node.
     #[error("cannot read the slashing ledger {}: {why}", ledger.display())]
     LedgerRead {
         /// The ledger.
@@ -206,7 +206,7 @@ pub enum Error {
     },
 }
 
-/// What to do about a file that cannot be read. Only if it does not exist, the operator has to name or create it.
+/// Returns the advice for a file that cannot be read: `missing` if the file does not exist, and otherwise advice that fits the cause.
 fn read_remedy(cause: &io::Error, missing: &'static str) -> &'static str {
     match cause.kind() {
         io::ErrorKind::NotFound => missing,

@@ -1,5 +1,5 @@
-//! Exits that wait. This node's partial ones wait for the other operators, who may take days to sign. Complete ones wait for the chain,
-//! which may take weeks.
+//! Stores pending exits. This node's partial exits wait for the other operators, who may take days to sign. Complete exits wait for the
+//! chain, which may take weeks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,43 +12,46 @@ use eth::{Epoch, SignedVoluntaryExit, VoluntaryExit};
 
 use crate::{DataDirectory, Error, directory, names};
 
-/// Longest file that is read. An exit has about three hundred bytes.
+/// The maximum size of an exit's file. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
 
-/// How the note of a dropped exit ends.
+/// The file extension of a note that the operator has dropped an exit.
 const DROPPED: &str = "dropped";
 
-/// Stands for the epoch in the note that drops every exit of a validator.
+/// Replaces the epoch in the name of a note that drops all exits of a validator.
 const ANY_EPOCH: &str = "any";
 
-/// The store. Clones share the directory.
+/// A directory of signed exits, with one file for each validator and epoch.
 #[derive(Clone, Debug)]
 pub struct ExitStore {
     directory: PathBuf,
 }
 
 impl ExitStore {
-    /// This node's partial exits, next to this ledger. The directory is created with the first exit.
+    /// Returns the store of this node's partial exits. Its directory is created with the first exit.
     pub fn partial(data: &DataDirectory) -> ExitStore {
         ExitStore { directory: data.path(names::EXITS) }
     }
 
-    /// The complete exits, next to this ledger. They have the validator's own signature, so they outlast all key shares.
+    /// Returns the store of complete exits. These have the validator's full signature, so they stay valid when the key shares change.
     pub fn complete(data: &DataDirectory) -> ExitStore {
         ExitStore { directory: data.path(names::COMPLETE_EXITS) }
     }
 
-    /// Reads the stored exits. Files that are no exits are named in the log and stay where they are.
+    /// Reads the stored exits, and deletes leftover temporary files. A damaged file is logged and left in place.
     pub fn load(&self) -> Vec<SignedVoluntaryExit> {
         let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let (mut paths, others): (Vec<_>, Vec<_>) =
             paths.partition(|path| path.extension().is_some_and(|end| end == "json"));
-        // A process that was killed while it wrote leaves a draft, with a signature that would outlive its exit.
+        // A process that was killed during a write leaves a temporary file. That file has a signature which would stay after the exit is
+        // dropped.
         let is_draft = |path: &&PathBuf| {
             path.extension().is_some_and(|end| end.as_encoded_bytes().starts_with(b"draft"))
         };
-        others.iter().filter(is_draft).for_each(|draft| drop(fs::remove_file(draft)));
+        for draft in others.iter().filter(is_draft) {
+            let _ = fs::remove_file(draft);
+        }
         paths.sort();
         let mut exits = Vec::new();
         for path in paths {
@@ -65,11 +68,12 @@ impl ExitStore {
         exits
     }
 
-    /// The stored exits with their validators.
+    /// Returns the stored exits with their validators' keys. Skips files that are damaged or misnamed.
     pub fn by_validator(&self) -> Vec<(GroupKey, SignedVoluntaryExit)> {
         let paths = fs::read_dir(&self.directory).into_iter().flatten().flatten().map(|entry| entry.path());
         let stored = |path: PathBuf| {
-            let key = GroupKey(path.file_name()?.to_str()?.split_once('-')?.0.parse().ok()?);
+            let (key, _) = path.file_name()?.to_str()?.split_once('-')?;
+            let key = GroupKey(key.parse().ok()?);
             let exit = read(&path).ok()?;
             let has_own_name = path == self.path(&key, exit.message.epoch);
             if has_own_name { Some((key, exit)) } else { None }
@@ -77,7 +81,7 @@ impl ExitStore {
         paths.filter_map(stored).collect()
     }
 
-    /// Stores the exits of a set that this node sends.
+    /// Stores the partial exits in a set of signatures that this node sends. Errors are logged.
     pub fn store(&self, set: &PartialSet) {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
@@ -95,7 +99,7 @@ impl ExitStore {
     /// Stores one exit.
     ///
     /// # Errors
-    /// Its file cannot be written.
+    /// The exit's file cannot be written.
     pub fn write(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
         let path = self.path(key, exit.message.epoch);
         if read(&path).is_ok_and(|stored| stored == exit) {
@@ -110,7 +114,7 @@ impl ExitStore {
         let _ = fs::remove_file(self.path(key, epoch));
     }
 
-    /// Deletes the exits that are not wanted any more, so that they do not return after a power loss. Returns them.
+    /// Durably deletes the exits that `is_meant` selects, and returns them.
     ///
     /// # Errors
     /// A file cannot be deleted.
@@ -130,8 +134,8 @@ impl ExitStore {
         Ok(discarded)
     }
 
-    /// Notes that the operator has dropped this exit. Peers send their partial signatures again, and would complete it anew. The note
-    /// lies among the partial exits, and stays until the operator signs that exit again.
+    /// Notes that the operator has dropped this exit. Without the note, the peers' partial signatures would complete the exit again. The
+    /// note stays until the operator signs that exit again.
     ///
     /// # Errors
     /// The note cannot be written.
@@ -139,14 +143,14 @@ impl ExitStore {
         write(&self.note_path(&Dropped(*key, Some(epoch))), &[])
     }
 
-    /// Notes that the operator wants no exit of these validators, whatever its epoch. The node need not have heard of one yet.
+    /// Notes that the operator wants no exit of these validators for any epoch, including exits that the node has not seen yet.
     ///
     /// # Errors
     /// A note cannot be written.
     pub fn note_staying(&self, keys: &BTreeSet<GroupKey>) -> Result<(), Error> {
         let directory = self.notes();
         make_directory(&directory)?;
-        // The notes are empty, so one sync of the directory serves thousands of validators.
+        // The notes are empty files, so a single sync of the directory makes all of them durable.
         for path in keys.iter().map(|key| self.note_path(&Dropped(*key, None))) {
             fs::write(&path, []).map_err(|cause| Error::Write { path: path.clone(), cause })?;
             directory::give_to_owner_of_parent(&path);
@@ -159,35 +163,38 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Whether the operator has dropped this exit, which has become complete. If so, the exit also gets a note with its epoch, which is the
-    /// only kind that release 0.3.0 reads.
+    /// Whether a complete exit must not be published because the operator has dropped it. If so, also writes a note with the exit's epoch,
+    /// because release 0.3.0 reads only that kind of note.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         if !self.is_dropped(key, epoch) {
             return false;
         }
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // This release goes by the other note, and the next call tries again.
+            // An error is ignored, because this release obeys the note for any epoch. The next call retries the write.
             let _ = self.note_dropped(key, epoch);
         }
         true
     }
 
-    /// Deletes the notes against an exit that the operator has signed or approved since.
+    /// Deletes the notes that forbid this exit. Call this when the operator signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
-        // Mostly there is none.
-        exits::notes_against(*key, epoch).iter().for_each(|note| drop(fs::remove_file(self.note_path(note))));
+        for note in exits::notes_against(*key, epoch) {
+            // Usually the note does not exist.
+            let _ = fs::remove_file(self.note_path(&note));
+        }
     }
 
-    /// Stores a partial exit that the operator has signed, also if it had dropped it before.
+    /// Stores a partial exit that the operator has just signed, and deletes any note that the exit was dropped.
     ///
     /// # Errors
-    /// Its file cannot be written.
+    /// The exit's file cannot be written.
     pub fn sign_anew(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
         self.want_again(key, exit.message.epoch);
         self.write(key, exit)
     }
 
-    /// Moves the notes into the store that is to take this one's place. They concern validators, so they outlast all key shares.
+    /// Moves the notes of dropped exits into the store that replaces this store. The notes are about validators, so they stay valid when
+    /// the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         let entries = fs::read_dir(self.notes()).into_iter().flatten().flatten();
         for note in entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED)) {
@@ -197,6 +204,7 @@ impl ExitStore {
         directory::sync_directory(&successor.notes())
     }
 
+    /// Returns the directory with the notes of dropped exits, which is always that of the partial exits.
     fn notes(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }
@@ -206,7 +214,7 @@ impl ExitStore {
         self.notes().join(format!("{key}-{epoch}.{DROPPED}"))
     }
 
-    /// Checks that all files can be read, so that [`ExitStore::by_validator`] passes over none.
+    /// Checks that all files can be opened, so that [`ExitStore::by_validator`] skips none for lack of permission.
     ///
     /// # Errors
     /// The directory or a file is there, and cannot be opened.
@@ -232,10 +240,13 @@ impl ExitStore {
     }
 }
 
-/// Writes a file and its directory durably. A command may run as root, and the node has to go on using both.
+/// Writes a file durably, creating its directory if necessary. Both get the owner of the data directory, so that the node can still use
+/// them if a command has run as root.
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     make_directory(path.parent().unwrap_or(path))?;
-    directory::replace_file(path, bytes, 0o600).map(|()| directory::give_to_owner_of_parent(path))
+    directory::replace_file(path, bytes, 0o600)?;
+    directory::give_to_owner_of_parent(path);
+    Ok(())
 }
 
 fn make_directory(path: &Path) -> Result<(), Error> {

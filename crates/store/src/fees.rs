@@ -7,11 +7,10 @@
 //! | [`former`] | until when a block may pay a former fee recipient |
 //! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
 //!
-//! **Never here:** a task or a request. Whatever follows changes while the node runs, or sends them to the engine, the peers and
-//! the beacon nodes, belongs in `node::fees`.
+//! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
 //!
-//! The operators sign a new registration of a validator together. It replaces the one in the cluster lock, and the newest one
-//! counts. No registration counts before its timestamp, because it would keep every correction out until then. The file has
+//! To change a validator's fees, the operators jointly sign a new registration. The newest registration replaces the registration in the
+//! cluster lock. A registration with a future timestamp does not count yet, because it would block all corrections until then. The file has
 //! Charon's format and name, and both programs read and write it.
 
 pub mod former;
@@ -38,13 +37,13 @@ use crate::{DataDirectory, Error, directory, names};
 pub use proposer_preferences::{GasLimits, PreferenceStore};
 pub use registrations::Registrations;
 
-/// Longest file that is read; it has room for 100,000 registrations.
+/// The maximum size of the file of registrations, which is enough for 100,000 of them.
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Seconds by which the clocks of two operators may differ.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// The latest timestamp that an operator with a right clock can have signed by now.
+/// Returns the latest timestamp that an operator with a correct clock can have signed by now.
 pub fn latest_time() -> u64 {
     unix_now() + CLOCK_TOLERANCE_S
 }
@@ -52,17 +51,17 @@ pub fn latest_time() -> u64 {
 /// An entry of the file.
 #[derive(Serialize, Deserialize)]
 struct Entry {
-    /// Of the registration's format: there is only `v1`.
+    /// The version of the registration's format, which is always `v1`.
     version: String,
     v1: SignedValidatorRegistration,
 }
 
-/// The file of a cluster, beside its lock.
+/// Returns the default path of the file of registrations, beside the cluster lock.
 pub fn beside(lock_file: &Path) -> PathBuf {
     lock_file.with_file_name(names::FEE_OVERRIDES)
 }
 
-/// The registrations in the file; none if there is no file.
+/// Reads the registrations in the file. A missing or empty file gives none.
 ///
 /// # Errors
 /// The file cannot be read, or is no list of registrations.
@@ -85,7 +84,7 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
         return Err(invalid(format!("it has {length} bytes, and the limit is {MAX_BYTES}")));
     }
     let json = std::fs::read(path).map_err(failed)?;
-    // A file has to exist before it can be mounted into a container, so operators create an empty one.
+    // An empty file is accepted, because operators have to create the file before they can mount it into a container.
     if json.trim_ascii().is_empty() {
         return Ok(Vec::new());
     }
@@ -96,33 +95,36 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. For each of their validators the file keeps the newest registration that is due, so that it
-/// holds after a restart, and the newest one that is due soon. A stored registration that is dated further ahead is removed.
+/// Adds registrations to the file. For each of their validators, the file keeps at most two registrations: the newest that is in effect,
+/// and the newest with a future timestamp. A stored registration that is dated beyond the clock tolerance is removed.
 ///
 /// # Errors
 /// The file cannot be read or written.
 pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result<(), Error> {
-    let added: BTreeSet<_> = registrations.iter().map(|one| one.message.pubkey).collect();
-    let (mut concerned, mut all): (Vec<_>, Vec<_>) =
+    let added: BTreeSet<_> = registrations.iter().map(|registration| registration.message.pubkey).collect();
+    let (mut replaced, mut all): (Vec<_>, Vec<_>) =
         read(path)?.into_iter().partition(|known| added.contains(&known.message.pubkey));
     let now = unix_now();
-    concerned.retain(|known| known.message.timestamp <= now + CLOCK_TOLERANCE_S);
-    // Of two with one timestamp the added one stays, which the caller has verified.
-    let (due, pending): (Vec<_>, Vec<_>) =
-        registrations.iter().copied().chain(concerned).partition(|one| one.message.timestamp <= now);
+    replaced.retain(|known| known.message.timestamp <= now + CLOCK_TOLERANCE_S);
+    // The new registrations come first, so that they win over stored registrations with the same timestamp. The caller has verified them.
+    let (due, pending): (Vec<_>, Vec<_>) = registrations
+        .iter()
+        .copied()
+        .chain(replaced)
+        .partition(|registration| registration.message.timestamp <= now);
     all.extend(newest(due).into_values().chain(newest(pending).into_values()));
-    all.sort_by_key(|one| (one.message.pubkey, one.message.timestamp));
+    all.sort_by_key(|registration| (registration.message.pubkey, registration.message.timestamp));
     directory::replace_file(path, &to_json(all), 0o644)
 }
 
-/// The content of a file with these registrations.
+/// Returns the JSON of a file with these registrations.
 pub fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
     let entry = |v1: SignedValidatorRegistration| Entry { version: "v1".to_owned(), v1 };
     let entries: Vec<Entry> = registrations.into_iter().map(entry).collect();
     serde_json::to_vec_pretty(&entries).expect("registrations are representable in JSON")
 }
 
-/// What the lock says of each validator.
+/// Returns each validator's registration as the cluster lock has it.
 pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     let of_validator = |validator: &cluster::Validator| {
         let registration = validator.builder_registration.map(|registration| registration.message);
@@ -138,7 +140,7 @@ pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     lock.validators.iter().map(of_validator).collect()
 }
 
-/// The gas limit that the lock's registrations got because the cluster's definition names none.
+/// Returns the gas limit in the lock's registrations if it is only a default, because the cluster's definition names no gas limit.
 pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
     let registration = lock.validators.first()?.builder_registration?;
     if lock.definition.target_gas_limit != 0 {
@@ -147,24 +149,24 @@ pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
     Some(registration.message.gas_limit)
 }
 
-/// The changed fee recipients that a node has last paid. No signature covers them: they only show that the node knows a change
-/// that a file lacks.
+/// The changed fee recipients that a node has last used. They are not signed, so they serve only to detect that a file of registrations
+/// lacks a change.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
-    /// Each with the addresses that it paid shortly before.
+    /// Each validator's fee recipient, with the recipients that it had shortly before.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// When the node noted them.
+    /// When the node wrote these fee recipients to disk.
     pub noted: Option<SystemTime>,
 }
 
-/// What the node with this ledger has last paid.
+/// Reads the changed fee recipients that the node has last used.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     let path = former::path(data);
     let noted = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted }
 }
 
-/// The newest registration of each validator; of two with one timestamp, the first.
+/// Returns the newest registration of each validator. If two have the same timestamp, the first wins.
 pub fn newest(
     registrations: impl IntoIterator<Item = SignedValidatorRegistration>,
 ) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
@@ -178,23 +180,23 @@ pub fn newest(
     newest
 }
 
-/// The signing root of a registration.
+/// Returns the signing root of a registration.
 pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }
 
-/// The registrations that count for a cluster, by validator, and why others do not.
+/// The registrations that are in effect for a cluster, and the reasons why other registrations are not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
     /// The newest valid registration of each validator, where it is newer than the one in the lock.
     pub changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
-    /// Those that are dated after the given time. They are not verified.
+    /// The registrations that are dated in the future. Their signatures are not verified.
     pub early: Vec<SignedValidatorRegistration>,
-    /// What is wrong with the others, in words.
+    /// A message for each registration that is invalid.
     pub problems: Vec<String>,
 }
 
-/// Why a registration of [`Effective::early`] does not count, in words.
+/// Returns the message that explains why a registration of [`Effective::early`] is not in effect.
 pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     format!(
         "the registration of {} with the fee recipient {} is dated {} seconds ahead of this machine's clock",
@@ -204,7 +206,8 @@ pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     )
 }
 
-/// Compares registrations with the lock, and verifies those that are newer and not dated after `time`, in Unix seconds.
+/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must be newer than the lock's, not be dated
+/// after `time`, and have a valid signature.
 pub fn effective(
     lock: &Lock,
     keys: &KeyTable,
@@ -223,16 +226,16 @@ pub fn effective(
             Some(_) => candidates.push(registration),
         }
     }
-    let claim = |registration: &SignedValidatorRegistration| Verify {
+    let to_verify = |registration: &SignedValidatorRegistration| Verify {
         key: GroupKey(registration.message.pubkey),
         share: None,
         signing_root: root(&registration.message, lock.definition.fork_version),
         signature: registration.signature,
     };
-    let verdicts = keys.verify(&candidates.iter().map(claim).collect::<Vec<_>>());
+    let verdicts = keys.verify(&candidates.iter().map(to_verify).collect::<Vec<_>>());
     let mut valid = Vec::new();
-    for (registration, is_good) in candidates.into_iter().zip(verdicts) {
-        if is_good {
+    for (registration, is_valid) in candidates.into_iter().zip(verdicts) {
+        if is_valid {
             valid.push(registration);
         } else {
             effective.problems.push(format!(
@@ -304,9 +307,10 @@ mod tests {
         for added in (0..64_usize).map(|number| [0, 2, 4].map(|shift| all[number >> shift & 3])) {
             let place = tempfile::tempdir().expect("a directory");
             let path = beside(&place.path().join("cluster-lock.json"));
-            added.iter().for_each(|one| add(&path, &[*one]).expect("written"));
-            let newest =
-                |of: &[SignedValidatorRegistration]| of.iter().rfind(|one| added.contains(one)).copied();
+            added.iter().for_each(|registration| add(&path, &[*registration]).expect("written"));
+            let newest = |of: &[SignedValidatorRegistration]| {
+                of.iter().rfind(|registration| added.contains(registration)).copied()
+            };
             let expected = Vec::from_iter(newest(&all[..2]).into_iter().chain(newest(&all[2..])));
             assert_eq!(read(&path).expect("readable"), expected);
         }

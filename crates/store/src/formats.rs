@@ -1,21 +1,22 @@
-//! The files that users bring. Each is first recognised by its words, which works for a damaged one too, and then read.
+//! Recognises and reads the files that users supply. A file's format is guessed from characteristic keywords, which also works for a
+//! damaged file.
 
 use std::collections::BTreeMap;
 
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
-/// How much of a file's beginning is searched for the words of a format.
+/// How many bytes at the start of a file are searched for a format's keywords.
 const SEARCHED_BYTES: usize = 1 << 20;
 
-/// The most lists, envelopes and quotes around a document.
+/// How deeply a document may be nested in lists, wrapper objects and quoted strings.
 const MAX_DEPTH: usize = 4;
 
-/// What a file is.
+/// A kind of file that users supply, with the keywords that identify it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Format {
     name: &'static str,
-    /// The format has all words of one of these groups.
+    /// Groups of keywords. A file has this format if it contains all keywords of any one group.
     words: &'static [&'static [&'static str]],
 }
 
@@ -26,7 +27,7 @@ impl Format {
     /// A cluster definition.
     pub const DEFINITION: Format =
         Format::new("a cluster definition", &[&["config_hash"], &["\"operators\"", "\"enr\""]]);
-    /// An interchange file, or a keymanager's answer with one.
+    /// An EIP-3076 interchange file, or a keymanager's response that contains such a file.
     pub const HISTORY: Format = Format::new(
         "a signing history (EIP-3076)",
         &[
@@ -52,10 +53,10 @@ impl Format {
     /// What `phalanx validators` prints for a wallet.
     pub const TRANSACTIONS: Format =
         Format::new("a file of `phalanx validators … --json`", &[&["\"transactions\""]]);
-    /// The launchpad's file.
+    /// The deposit file of the staking launchpad.
     pub const DEPOSITS: Format = Format::new("a file of complete deposits", &[&["withdrawal_credentials"]]);
 
-    /// A format comes before those whose words it has too.
+    /// All formats, in the order in which they are tried. A format comes before any other format whose keywords it also contains.
     const ALL: [Format; 13] = [
         Format::new("a backup", &[&["age-encryption.org"]]),
         Format::new("a database, such as a slashing ledger", &[&["SQLite format 3"]]),
@@ -76,41 +77,42 @@ impl Format {
         Format { name, words }
     }
 
-    /// What the file seems to be.
+    /// Guesses a file's format from the keywords in it.
     pub fn of(file: &[u8]) -> Option<Format> {
-        // Without its zeros, UTF-16 has the same words.
+        // Dropping zero bytes makes the keywords match in UTF-16 too. Dropping line breaks and backslashes does so for wrapped or quoted
+        // text.
         let begin: Vec<u8> =
             file.iter().take(SEARCHED_BYTES).filter(|byte| !b"\0\r\n\\".contains(byte)).copied().collect();
         let text = String::from_utf8_lossy(&begin);
-        Format::ALL
-            .into_iter()
-            .find(|format| format.words.iter().any(|group| group.iter().all(|word| text.contains(word))))
+        let has_all_words = |group: &&[&str]| group.iter().all(|word| text.contains(word));
+        Format::ALL.into_iter().find(|format| format.words.iter().any(has_all_words))
     }
 
-    /// Says what the file is, if that is none of these formats.
+    /// Returns a message that names the file's apparent format, if that is a known format but none of the `expected` formats.
     pub fn mistaken(file: &[u8], expected: &[Format]) -> Option<String> {
         let found = Format::of(file).filter(|found| !expected.contains(found))?;
         let names: Vec<&str> = expected.iter().map(|format| format.name).collect();
         Some(format!("it seems to be {}, and not {}", found.name, names.join(" or ")))
     }
 
-    /// Reads one document of this format with `parse`, or several: from a list, an answer of an API, quotes, or a pasted message.
+    /// Parses the documents of this format in a file. The file may be a single document, a list, an API's response, a quoted string, or
+    /// text that was pasted from a message.
     ///
     /// # Errors
-    /// What the file seems to be, and what is wrong with it. No document is taken if one is damaged.
+    /// A message that says what the file seems to be and what is wrong with it. One damaged document fails the whole file.
     pub fn read<T>(self, file: &[u8], parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<Vec<T>, String> {
         let problem = match parse(file) {
             Ok(only) => return Ok(vec![only]),
             Err(problem) => problem,
         };
         let Some(documents) = self.documents(file) else {
-            // What `parse` says about a list is only that it has expected a single document.
+            // For a list, the error from `parse` says only that a single document was expected. A more useful message replaces it.
             let problem = match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
                 Ok(_) => "its list is empty, or has an entry that is no document".to_owned(),
                 Err(why) if file.trim_ascii_start().starts_with(b"[") => why.to_string(),
                 Err(_) => problem,
             };
-            return Err(self.fault(file, &problem));
+            return Err(self.describe_problem(file, &problem));
         };
         let read = |(document, number): (&String, usize)| {
             let entry = if documents.len() > 1 {
@@ -118,38 +120,38 @@ impl Format {
             } else {
                 String::new()
             };
-            parse(document.as_bytes()).map_err(|problem| entry + &self.fault(document.as_bytes(), &problem))
+            parse(document.as_bytes())
+                .map_err(|problem| entry + &self.describe_problem(document.as_bytes(), &problem))
         };
         documents.iter().zip(1..).map(read).collect()
     }
 
-    /// The documents in the file. `None` if it has none, or if a part of it may be lost.
+    /// Extracts the JSON documents from a file. Returns `None` if there is no document, or if part of the file may have been lost.
     pub fn documents(self, file: &[u8]) -> Option<Vec<String>> {
         let mut found = Vec::new();
-        self.split(&cluster::text::decode(file).ok()?, MAX_DEPTH, &mut found)?;
+        self.extract_documents(&cluster::text::decode(file).ok()?, MAX_DEPTH, &mut found)?;
         if found.is_empty() { None } else { Some(found) }
     }
 
-    fn split(self, text: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
-        // Mail programs break long lines, and mark those that they quote.
+    /// Appends the JSON documents in `text` to `found`, skipping any prose around them. Returns `None` if a document seems to be damaged.
+    fn extract_documents(self, text: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
+        // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // A signature shows whether the rest is whole. Nothing shows what a history has lost, or a list that is not closed.
-        if [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self)
-            && text.ends_with(['"', ']', '}'])
-        {
-            text += &"}".repeat(text.matches('{').count().saturating_sub(text.matches('}').count()));
+        // Missing closing braces are added only to signed documents, whose signature reveals any other loss. A signing history or an
+        // unclosed list could have lost entries unnoticed.
+        let is_signed =
+            [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
+        if is_signed && text.ends_with(['"', ']', '}']) {
+            let missing_braces = text.matches('{').count().saturating_sub(text.matches('}').count());
+            text += &"}".repeat(missing_braces);
         }
         let mut rest = text.as_str();
         loop {
-            let begins = |at: &usize| {
-                ["{", "[{", "[\"", "\"{", "\"["].iter().any(|begin| {
-                    rest[*at..].chars().filter(|letter| *letter != ' ').take(begin.len()).eq(begin.chars())
-                })
-            };
-            let begin = rest.match_indices(['{', '[', '"']).map(|(at, _)| at).find(begins);
-            let words = &rest[..begin.unwrap_or(rest.len())];
-            if words.contains('}') || words.contains("\":") {
+            let begin = find_json_start(rest);
+            let prose = &rest[..begin.unwrap_or(rest.len())];
+            // Fragments of JSON between the documents mean that a document has lost its beginning.
+            if prose.contains('}') || prose.contains("\":") {
                 return None;
             }
             let Some(begin) = begin else { return Some(()) };
@@ -159,16 +161,18 @@ impl Format {
         }
     }
 
+    /// Appends the documents in a JSON value to `found`, looking inside lists, quoted strings and wrapper objects.
     fn unwrap(self, json: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
         if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
             return items.iter().try_for_each(|item| self.unwrap(item.get(), depth.checked_sub(1)?, found));
         }
         if let Ok(quoted) = serde_json::from_str::<String>(json) {
             let before = found.len();
-            return self.split(&quoted, depth.checked_sub(1)?, found).filter(|()| found.len() > before);
+            self.extract_documents(&quoted, depth.checked_sub(1)?, found)?;
+            return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // The Beacon API answers with `data`, which a history has as one of its own fields.
+        // The Beacon API wraps its responses in a field `data`. But a signing history has a field `data` of its own, which is no wrapper.
         let is_own_field = self == Format::HISTORY && fields.len() != 1;
         let data = if is_own_field { None } else { fields.get("data") };
         match data.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
@@ -178,31 +182,48 @@ impl Format {
         Some(())
     }
 
-    /// Puts a problem of the JSON parser into words.
-    fn fault(self, file: &[u8], problem: &str) -> String {
+    /// Turns an error of the JSON parser into a message for the user.
+    fn describe_problem(self, file: &[u8], problem: &str) -> String {
         if Format::of(file) != Some(self) {
-            // A field that is missing tells nothing about a file of an unknown format.
+            // "Missing field" is left out, because it says nothing useful about a file of another format.
             let why = if problem.contains("missing field") { String::new() } else { format!(": {problem}") };
             return Format::mistaken(file, &[self])
                 .unwrap_or_else(|| format!("it is not {}{why}", self.name));
         }
         let (what, place) = problem.rsplit_once(" at line ").unwrap_or((problem, ""));
-        let what = match field_at(file, place) {
-            _ if what.contains("EOF while parsing") => "its end is cut off".to_owned(),
-            Some(field) => format!("its {field} is damaged: {what}"),
-            None => problem.to_owned(),
+        let what = if what.contains("EOF while parsing") {
+            "its end is cut off".to_owned()
+        } else if let Some(field) = field_at(file, place) {
+            format!("its {field} is damaged: {what}")
+        } else {
+            problem.to_owned()
         };
         format!("it seems to be {}, but {what}. Get the whole file again", self.name)
     }
 }
 
-/// The name of the field whose quoted value ends at `LINE column COLUMN`.
+/// Returns the offset at which the first JSON object begins, or a list or quoted string that may contain objects.
+fn find_json_start(text: &str) -> Option<usize> {
+    for (offset, _) in text.match_indices(['{', '[', '"']) {
+        let first_characters: String =
+            text[offset..].chars().filter(|letter| *letter != ' ').take(2).collect();
+        if ["{", "[{", "[\"", "\"{", "\"["].iter().any(|start| first_characters.starts_with(start)) {
+            return Some(offset);
+        }
+    }
+    None
+}
+
+/// Returns the name of the JSON field whose string value ends at `place`, which is the parser's text `LINE column COLUMN`.
 fn field_at(file: &[u8], place: &str) -> Option<String> {
     let (line, column) = place.split_once(" column ")?;
     let text = cluster::text::decode(file).ok()?;
-    let before =
-        text.lines().nth(line.parse::<usize>().ok()?.checked_sub(1)?)?.get(..column.parse().ok()?)?;
-    let ["", _value, colon, name, _] = before.rsplitn(5, '"').collect::<Vec<_>>()[..] else { return None };
+    let line_index = line.parse::<usize>().ok()?.checked_sub(1)?;
+    let column: usize = column.parse().ok()?;
+    let before = text.lines().nth(line_index)?.get(..column)?;
+    // The text must end with `"name": "value"`, which is split at its quotes from the right.
+    let parts: Vec<&str> = before.rsplitn(5, '"').collect();
+    let ["", _value, colon, name, _] = parts[..] else { return None };
     let is_name =
         name.len() <= 32 && name.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
     if is_name && colon.trim() == ":" { Some(name.to_owned()) } else { None }

@@ -1,6 +1,7 @@
-//! The addresses that a node has learned from its connections. With them it finds a peer again that has moved since the set-up.
+//! The network addresses that a node has learned from its connections. They let the node find a peer that has moved since the set-up.
 //!
-//! They are only hints, since each connection proves its key. So a damaged file is replaced without a word, and no backup has it.
+//! The addresses are only hints, because every connection authenticates the peer's key. So a damaged file is silently replaced, and backups
+//! omit the file.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,27 +10,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// Longest file that is read.
+/// The maximum size of the file of learned addresses.
 const MAX_BYTES: usize = 1 << 20;
 
-/// The content of the file.
+/// The addresses that a node has learned, as they are stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LearnedAddresses {
     /// The public address at which peers last saw this node.
     pub own: Option<Ipv4Addr>,
-    /// Multiaddrs by the public key of a node. Positions would not outlast a change of the operators.
+    /// Each node's multiaddrs, by its public key. The key is used because a change of the operators can shift their positions.
     pub peers: BTreeMap<String, Vec<String>>,
 }
 
 impl LearnedAddresses {
-    /// What is beside this ledger, or nothing.
+    /// Reads the learned addresses. A missing or damaged file gives no addresses.
     pub fn read(data: &DataDirectory) -> LearnedAddresses {
         let json = cluster_files::read("addresses", &data.path(names::LEARNED_ADDRESSES), "", MAX_BYTES);
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 
-    /// Replaces what is beside this ledger.
+    /// Replaces the stored addresses.
     ///
     /// # Errors
     /// The file cannot be written.

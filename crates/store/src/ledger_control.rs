@@ -1,4 +1,5 @@
-//! Lets a ceremony control the slashing ledger of the old key shares, and commands [`read`] a ledger, whether its node runs or not.
+//! Access to a slashing ledger from another process, whether or not its node is running. A ceremony uses this to make the old key shares
+//! expire, and commands use it to [`read`] a ledger.
 //!
 //! ```text
 //!   ceremony ── LedgerControl ──► control socket ──► ControlServer ──► Custody ──► Ledger      node is running
@@ -30,18 +31,18 @@ pub struct LedgerControl {
     pub data: DataDirectory,
     /// Hash of the old cluster lock. The ledger of another cluster is refused.
     pub lock_hash: Root,
-    /// The epochs of the chain. It is needed only if the node is stopped; a running node uses its own clock.
+    /// The chain's epoch clock. It is needed only if the node is stopped, because a running node uses its own clock.
     pub clock: Option<EpochClock>,
-    /// Whether the operator confirms that the node runs nowhere. Without that only a running node may promise: the file could
-    /// be a copy, and its promise would not bind the node.
+    /// Whether the operator confirms that the node runs nowhere. Without this, only a running node may promise a last epoch. The ledger
+    /// file could be a copy, and a promise in a copy would not stop the real node.
     pub is_node_stopped: bool,
 }
 
 impl LedgerControl {
-    /// The latest epoch in which the ledger has signed anything or that has begun by the clock, whichever is later.
+    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later.
     ///
     /// # Errors
-    /// The ledger has already promised a handover; or it cannot be reached: see the fields of [`LedgerControl`].
+    /// The ledger has already promised a handover, or cannot be reached (see the fields of [`LedgerControl`]).
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -49,11 +50,11 @@ impl LedgerControl {
         }
     }
 
-    /// Makes the ledger refuse everything after this epoch, permanently. If it has signed later already, it promises nothing,
-    /// and the inner error is that epoch.
+    /// Makes the ledger durably promise to refuse everything after the epoch `last`. If the ledger has already permitted something in a
+    /// later epoch, it promises nothing, and the inner error is that epoch.
     ///
     /// # Errors
-    /// The ledger cannot be reached or written. It may have promised all the same; repeating the call is safe.
+    /// The ledger cannot be reached or written. The promise may have been stored anyway, and repeating the call is safe.
     pub async fn promise_handover(&self, last: Epoch) -> Result<Result<(), Epoch>, Error> {
         match self.execute(Command::Promise(last)).await? {
             Reply::Done => Ok(Ok(())),
@@ -62,7 +63,7 @@ impl LedgerControl {
         }
     }
 
-    /// Withdraws the promise, if there is one: the ceremony made no new shares.
+    /// Withdraws the ledger's promise of a last epoch, if there is one. Call this only if the ceremony has made no new key shares.
     ///
     /// # Errors
     /// The ledger cannot be reached or written. The promise may still stand; repeat the call.
@@ -76,8 +77,8 @@ impl LedgerControl {
     /// Checks that the ledger has promised no handover. A missing ledger has promised none.
     ///
     /// # Errors
-    /// It has promised one: its cluster lock is outdated, and no ledger would fit a cluster that is made from it now. Or it
-    /// cannot be reached.
+    /// The ledger cannot be reached, or has promised a handover. In the second case its cluster lock is outdated, and must not be the basis
+    /// of another change.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());
@@ -94,24 +95,26 @@ impl LedgerControl {
         !matches!(codec::request(&socket, self.lock_hash, Command::Unchanged).await, Ok(None))
     }
 
+    /// Sends the command to the running node, or executes it on the ledger file if no node listens.
     async fn execute(&self, command: Command) -> Result<Reply, Error> {
         let reply = codec::request(&server::socket_path(self.data.ledger()), self.lock_hash, command).await;
-        match reply.map_err(|cause| {
+        let reply = reply.map_err(|cause| {
             self.error(format!("its node does not answer ({cause}). Stop the node or restart it"))
-        })? {
-            Some(reply) => Ok(reply),
-            None => {
-                let control = self.clone();
-                let reply = tokio::task::spawn_blocking(move || control.execute_on_file(command)).await;
-                reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
-            }
+        })?;
+        if let Some(reply) = reply {
+            return Ok(reply);
         }
+        let control = self.clone();
+        let reply = tokio::task::spawn_blocking(move || control.execute_on_file(command)).await;
+        reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
     }
 
-    /// Opens the ledger file itself, since no node answers. If one runs without a control socket, the file is locked.
+    /// Executes the command directly on the ledger file. This fails if a node runs without a control socket, because it has locked the
+    /// file.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
-        if let Some(refusal) = server::refusal_beside(&crate::succession::Succession::of(&self.data), command)
+        if let Some(refusal) =
+            server::refuse_during_own_ceremony(&crate::succession::Succession::of(&self.data), command)
         {
             return Ok(refusal);
         }
@@ -129,6 +132,7 @@ impl LedgerControl {
             Command::Promise(last) => !is_promised(last),
             Command::Unchanged | Command::Release => false,
         };
+        // The file could be a copy of a ledger whose node still runs. That node would keep signing past a promise that only the copy has.
         if needs_real_ledger && !self.is_node_stopped {
             return Err(self.error(
                 "no node answers here, and the file could be a copy, whose promise would not bind the node. Run this command \

@@ -6,13 +6,13 @@
 //!   slashing import ┘     (the declaration)              └─► signing-history.json.imported
 //! ```
 //!
-//! The declared history is an EIP-3076 file. If it was made before a beacon node was known, it names no network, and
-//! the node's own is meant. If it names no validators either ([`directory::empty_history`]), the validators that the
-//! ledger does not know have never signed.
+//! The *declaration* is an EIP-3076 file. If it was made before a beacon node was known, it names no network, and applies to the node's
+//! network. If it also names no validators ([`directory::empty_history`]), it declares that all validators which the ledger does not know
+//! have never signed.
 //!
-//! A declaration is marked as imported only when its content is durable in the ledger. So a crash at any point leaves the
-//! ledger and the declaration, and a second import changes nothing. A node with neither of them does not start: a deleted
-//! ledger must never look like a new one. For the same reason no ledger begins with a declaration that cannot be marked.
+//! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A node
+//! with neither a ledger nor a declaration does not start, because a deleted ledger must never look like a new ledger. For the same reason,
+//! no ledger is created from a declaration that cannot be marked as imported.
 
 mod declaration;
 mod markers;
@@ -38,20 +38,22 @@ pub use markers::{
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
 ///
 /// # Errors
-/// [`Error::NoLedger`]: both are missing. Or a declaration cannot be read, which is an error even if there is a
-/// ledger.
+/// [`Error::NoLedger`] if both are missing. An unreadable declaration is an error even if there is a ledger.
 pub fn require(data: &DataDirectory) -> Result<(), Error> {
     let path = data.ledger();
     let declared = declaration::find(data)?;
-    declared.iter().try_for_each(|file| read_history(file).map(|_| ()))?;
-    // An empty ledger would permit whatever the lost one has signed already.
+    for file in &declared {
+        read_history(file)?;
+    }
+    // The node must not start with an empty ledger, which would permit messages that conflict with what a lost ledger has permitted.
     if declared.is_empty() && !exists(path)? {
         return Err(missing(data));
     }
     Ok(())
 }
 
-/// The error for a node without a ledger. One in the usual place shows that the setting is wrong, and a new ledger would lack its history.
+/// Returns the error for a missing ledger. If a ledger exists at the default path, the error says that the configured path is probably
+/// wrong, because a new ledger would lack that ledger's history.
 pub fn missing(data: &DataDirectory) -> Error {
     let path = data.ledger().to_owned();
     let usual = data.lock().with_file_name(crate::names::LEDGER);
@@ -61,42 +63,47 @@ pub fn missing(data: &DataDirectory) -> Error {
     Error::NoLedger { path }
 }
 
-/// Opens the ledger after importing the declared histories. `declaration` is the path next to the cluster lock.
+/// Opens or creates the ledger, and imports the declared signing histories.
 ///
 /// # Errors
-/// [`Error::NoLedger`], [`Error::NoHistory`] and [`Error::Unmarkable`]: the ledger must know each of the owner's
-/// validators, or its history must be declared. Or a file cannot be used.
+/// A validator is neither in the ledger nor declared ([`Error::NoLedger`], [`Error::NoHistory`], [`Error::Unmarkable`]), or a file cannot
+/// be used.
 pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     open_declared(data, owner).map(|(ledger, _)| ledger)
 }
 
-/// Takes the decisions of [`open_ledger`] without opening the ledger, so that its node may run. `network` is the chain's genesis
-/// validators root; without it, that of the files is taken to be right.
+/// Checks that [`open_ledger`] would succeed, without opening the ledger, so its node may be running. `network` is the chain's genesis
+/// validators root. If it is `None`, the root in the files is assumed to be right.
 ///
 /// # Errors
-/// Those of [`open_ledger`], except that another process has the ledger.
+/// The errors of [`open_ledger`], except that the ledger may be in use by another process.
 pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
     require(data)?;
-    let held = if exists(path)? { Some(SqliteStore::examine(path, None)?) } else { None };
-    let of_files = match &held {
-        Some(held) => Some(held.genesis_validators_root),
+    let contents = if exists(path)? { Some(SqliteStore::examine(path, None)?) } else { None };
+    let network_in_files = match &contents {
+        Some(contents) => Some(contents.genesis_validators_root),
         None => declared(data)?.map(|(_, history)| history.metadata.genesis_validators_root),
     };
-    let owner = owner(lock, network.or(of_files).unwrap_or_default());
-    let unknown = held.map_or(owner.validators.clone(), |held| {
-        unknown_among(
-            &owner,
-            held.validators.iter().map(|(key, _)| key).collect(),
-            held.genesis_validators_root,
-        )
-    });
+    let owner = owner(lock, network.or(network_in_files).unwrap_or_default());
+    let unknown = match contents {
+        Some(contents) => {
+            let known = contents.validators.iter().map(|(key, _)| key).collect();
+            unknown_among(&owner, known, contents.genesis_validators_root)
+        }
+        None => owner.validators.clone(),
+    };
     require_declared(path, &unknown, declaration::read_all(data, &owner)?)?;
     if exists(path)? {
         SqliteStore::examine(path, Some(&owner))?;
     } else {
         SqliteStore::require_room(path)?;
     }
+    require_writable(path)
+}
+
+/// Checks that this user can write the ledger's directory, and those of the ledger's files that exist.
+fn require_writable(path: &Path) -> Result<(), Error> {
     let file = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = Path::new(".").join(file.with_file_name(""));
     let files = ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&file, suffix));
@@ -106,7 +113,7 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
     })
 }
 
-/// The owner of the ledger of a node with this lock, on the chain with this genesis validators root.
+/// Returns the identity that a ledger must have for this lock: the chain, the lock's hash and the validators.
 pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
     let validators = lock.validators.iter().map(|validator| validator.group_key).collect();
     Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators }
@@ -117,17 +124,18 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 pub struct ImportOutcome {
     /// The ledger's report.
     pub imported: Imported,
-    /// Validators without any history yet. The imported history stays declared until theirs are declared too.
+    /// The validators that still have no history. The imported history remains a declaration until their histories are declared too.
     pub missing: Vec<GroupKey>,
 }
 
-/// Imports a history, by group keys, into the ledger. Creates the ledger if it is missing.
+/// Imports a signing history whose keys are the validators' public keys, and creates the ledger if it is missing.
 ///
-/// The history of new validators is declared first, so that no crash can leave a ledger that knows them without it.
-/// It stays declared while other validators have none: their histories may come from other clients.
+/// The history of validators that are new to the ledger is first written as a declaration. So a crash cannot leave a ledger that has these
+/// validators but lacks their history. If other validators still have no history, it remains a declaration until a later import supplies
+/// theirs.
 ///
 /// # Errors
-/// The history is of another network or has impossible numbers; or a file cannot be used.
+/// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
 pub fn import(
     data: &DataDirectory,
     owner: &Owner,
@@ -136,54 +144,56 @@ pub fn import(
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
     let mut checked = check_import(owner, history).map_err(|error| rules_error(path, error))?;
-    let is_known = exists(path)?;
+    let ledger_exists = exists(path)?;
     let unknown = unknown_validators(path, owner)?;
-    // Earlier declarations still count: this history may be about other validators.
+    // Earlier declarations are kept, because this history may be about other validators.
     let mut declared = declaration::read_all(data, owner)?;
     declared.retain(|declared| declared.obstacle.is_none());
     if unknown.is_empty() && declared.is_empty() {
-        let imported = rules(path, open(path, owner)?.import(history, strategy))?;
+        let imported = with_ledger_path(path, open(path, owner)?.import(history, strategy))?;
         return Ok(ImportOutcome { imported, missing: Vec::new() });
     }
-    let mut news = match strategy {
+    let mut to_declare = match strategy {
         Strategy::Complete => history.clone(),
-        Strategy::Minimal => highest(owner, history).map_err(|error| rules_error(path, error))?,
+        Strategy::Minimal => {
+            reduce_to_watermarks(owner, history).map_err(|error| rules_error(path, error))?
+        }
     };
-    if is_known {
-        // Only validators that the ledger does not know are declared. The declaration may stay for long, and would be
-        // outdated for the others if the ledger is lost.
+    if ledger_exists {
+        // Only validators that the ledger lacks are declared. A declaration may stay for long, and if the ledger were then lost, it would
+        // give the other validators an outdated history.
         let unknown: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
-        news.data.retain(|validator| unknown.contains(&validator.pubkey));
+        to_declare.data.retain(|validator| unknown.contains(&validator.pubkey));
     }
-    let all = [news].into_iter().chain(declared.into_iter().map(|declared| declared.history));
-    let whole = Interchange::join(all).map_err(|error| rules_error(path, error))?;
-    let named = whole.keys();
-    let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !named.contains(&key.0)).collect();
-    if !named.is_empty() {
-        declaration::write(data, &whole)?;
+    let all = [to_declare].into_iter().chain(declared.into_iter().map(|declared| declared.history));
+    let merged = Interchange::join(all).map_err(|error| rules_error(path, error))?;
+    let listed_keys = merged.keys();
+    let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
+    if !listed_keys.is_empty() {
+        declaration::write(data, &merged)?;
     }
     if !missing.is_empty() {
-        if is_known {
-            let mut ledger = rules(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
-            let conflicts = rules(path, ledger.import(history, strategy))?.conflicts;
+        if ledger_exists {
+            let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
+            let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
             checked.conflicts.retain(|conflict| !conflicts.contains(conflict));
             checked.conflicts.extend(conflicts);
         }
         return Ok(ImportOutcome { imported: checked, missing });
     }
-    // The node takes a start with a ledger for a later one, and would not watch.
+    // Once the ledger exists, the node no longer treats its start as the first. So the doppelganger check is requested now.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
     let (mut ledger, declared) = open_declared(data, owner)?;
-    let mut imported = rules(path, ledger.import(history, strategy))?;
-    // This import repeats the declared one, so the ledger reports its conflicts only there.
+    let mut imported = with_ledger_path(path, ledger.import(history, strategy))?;
+    // The history was already imported from the declaration, so its conflicts were reported by that first import.
     imported.conflicts.extend(declared.conflicts);
     Ok(ImportOutcome { imported, missing })
 }
 
-/// The declared history that is not imported yet, with the path of a declaration. If one declares that no validator
-/// has ever signed, it is that one. Declarations that cannot be marked as imported do not count.
+/// Returns the declared histories that are not imported yet, merged, with the path of one of their files. A declaration that no validator
+/// has ever signed is returned alone. Declarations that cannot be marked as imported are ignored.
 ///
 /// # Errors
 /// A declaration cannot be read, or two are of different networks.
@@ -195,8 +205,8 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
             found.push((file, history));
         }
     }
-    if let Some(of_all) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
-        return Ok(Some(found.swap_remove(of_all)));
+    if let Some(never_signed) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
+        return Ok(Some(found.swap_remove(never_signed)));
     }
     let Some(file) = found.first().map(|(file, _)| file.clone()) else { return Ok(None) };
     let joined = Interchange::join(found.into_iter().map(|(_, history)| history));
@@ -204,15 +214,15 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     Ok(Some((file, joined)))
 }
 
-/// Declares a history in place of the earlier one. The next start imports it. Returns the path.
+/// Writes a declared history, which replaces the earlier declaration and is imported at the next start. Returns the file's path.
 ///
 /// # Errors
-/// It can be written neither next to the lock nor next to the ledger.
+/// The file can be written neither next to the lock nor next to the ledger.
 pub fn declare(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, Error> {
     declaration::write(data, history)
 }
 
-/// The owner's validators that the ledger does not know; all of them if there is no ledger.
+/// Returns the owner's validators that the ledger does not have, which is all of them if there is no ledger.
 ///
 /// # Errors
 /// The ledger is damaged or in use by another process, or the disk fails.
@@ -220,14 +230,15 @@ pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, E
     if !exists(path)? {
         return Ok(owner.validators.clone());
     }
-    let ledger = rules(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
+    let ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
     Ok(unknown_among(owner, ledger.validators().collect(), ledger.genesis_validators_root()))
 }
 
+/// Returns the owner's validators that are not among the ledger's `known` validators. `network` is the ledger's network.
 fn unknown_among(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
     let is_new = |key: &&GroupKey| !known.contains(key);
     let unknown: Vec<GroupKey> = owner.validators.iter().filter(is_new).copied().collect();
-    // If the ledger belongs to another cluster, opening it reports a better error.
+    // For a ledger of another cluster or network, no validator is reported, because opening that ledger gives a clearer error.
     let is_foreign = !known.is_empty() && unknown.len() == owner.validators.len();
     if is_foreign || network != owner.genesis_validators_root { Vec::new() } else { unknown }
 }
@@ -235,12 +246,12 @@ fn unknown_among(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Ve
 /// Opens an existing ledger.
 ///
 /// # Errors
-/// It is missing, damaged, of another owner, or in use by another process; or the disk fails.
+/// The ledger is missing, damaged, of another owner, or in use by another process, or the disk fails.
 pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
-    rules(path, Ledger::open(SqliteStore::open(path, owner)?))
+    with_ledger_path(path, Ledger::open(SqliteStore::open(path, owner)?))
 }
 
-/// Longest history that is read; it holds ten million attestations.
+/// The maximum size of a signing history's file, which is enough for ten million attestations.
 const MAX_HISTORY_BYTES: usize = 2 << 30;
 
 /// Reads an EIP-3076 file that Phalanx has written.
@@ -251,27 +262,27 @@ pub fn read_history(path: &Path) -> Result<Interchange, Error> {
     Interchange::parse(&history_bytes(path)?).map_err(|error| in_file(path, error))
 }
 
-/// The content of a file with signing histories.
+/// Reads the bytes of a file with signing histories.
 ///
 /// # Errors
-/// It cannot be read, or is too long.
+/// The file cannot be read, or is too long.
 pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
     cluster_files::read("signing history", path, "Name an EIP-3076 file", MAX_HISTORY_BYTES)
 }
 
-/// Opens the ledger with all declared histories. Reports the conflicts that they have.
+/// Opens or creates the ledger, and imports all declared histories. Also returns the conflicts that the imports have found.
 fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteStore>, Imported), Error> {
     let path = data.ledger();
     let declared = declaration::read_all(data, owner)?;
-    let is_known = exists(path)?;
-    if !is_known && declared.is_empty() {
+    let ledger_exists = exists(path)?;
+    if !ledger_exists && declared.is_empty() {
         return Err(missing(data));
     }
     let declared = require_declared(path, &unknown_validators(path, owner)?, declared)?;
-    let mut ledger = if is_known { open(path, owner)? } else { create(path, owner)? };
+    let mut ledger = if ledger_exists { open(path, owner)? } else { create(path, owner)? };
     let mut all = Imported::default();
     for declaration in &declared {
-        let imported = rules(path, ledger.import(&declaration.history, Strategy::Complete))?;
+        let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
         if declaration.obstacle.is_none() {
             let file = declaration.path.display();
@@ -286,57 +297,62 @@ fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteSt
             );
         }
     }
-    let mut markable = declared.iter().filter(|declaration| declaration.obstacle.is_none());
-    markable.try_for_each(|declaration| declaration::mark(&declaration.path))?;
+    // The declarations are marked only now that the ledger has stored them, so a crash cannot lose a history.
+    for declaration in &declared {
+        if declaration.obstacle.is_none() {
+            declaration::mark(&declaration.path)?;
+        }
+    }
     Ok((ledger, all))
 }
 
 /// Creates an empty ledger that knows the owner's validators.
 fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
-    let mut ledger = rules(path, Ledger::open(SqliteStore::create(path, owner)?))?;
-    rules(path, ledger.register(owner.validators.iter().copied()))?;
+    let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::create(path, owner)?))?;
+    with_ledger_path(path, ledger.register(owner.validators.iter().copied()))?;
     Ok(ledger)
 }
 
-/// Checks that each of these validators is declared by name: an export can lack keys by mistake. A declaration that
-/// cannot be marked as imported does not count here; it only adds restrictions for validators that are known
-/// otherwise.
+/// Checks that a declaration lists each of the `unknown` validators, because an exported history can lack keys by mistake. A declaration
+/// that cannot be marked as imported does not count for this check.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],
     declared: Vec<Declaration>,
 ) -> Result<Vec<Declaration>, Error> {
-    let names = |declaration: &Declaration, key: &GroupKey| {
-        declaration.history.data.iter().any(|history| history.pubkey == key.0)
-    };
-    let markable: BTreeSet<_> =
-        declared.iter().filter(|it| it.obstacle.is_none()).flat_map(|it| it.history.keys()).collect();
-    let Some(key) = unknown.iter().find(|key| !markable.contains(&key.0)) else { return Ok(declared) };
-    let fixed = declared.into_iter().find(|declaration| names(declaration, key));
-    match fixed.and_then(|declaration| Some((declaration.path, declaration.obstacle?))) {
-        Some((declaration, cause)) => Err(Error::Unmarkable { path: path.to_owned(), declaration, cause }),
-        None => Err(Error::NoHistory { path: path.to_owned(), key: *key }),
+    let mut declared_keys = BTreeSet::new();
+    for declaration in &declared {
+        if declaration.obstacle.is_none() {
+            declared_keys.extend(declaration.history.keys());
+        }
     }
+    let Some(key) = unknown.iter().find(|key| !declared_keys.contains(&key.0)) else { return Ok(declared) };
+    // If only an unmarkable declaration lists the validator, the error names that obstacle.
+    let listing = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
+    if let Some(Declaration { path: declaration, obstacle: Some(cause), .. }) = listing {
+        return Err(Error::Unmarkable { path: path.to_owned(), declaration, cause });
+    }
+    Err(Error::NoHistory { path: path.to_owned(), key: *key })
 }
 
-/// Imports into memory first, so that a refused file does not leave an empty ledger behind.
+/// Tries an import on a ledger in memory, so that a refused file does not leave an empty ledger on disk.
 ///
 /// # Errors
-/// The history is of another network than the owner, or has impossible numbers.
+/// The history is for another network than the owner's, or has an epoch or slot out of range.
 pub fn check_import(owner: &Owner, history: &Interchange) -> Result<Imported, slashing::Error> {
-    in_memory(owner, history, Strategy::Complete).map(|(_, imported)| imported)
+    import_in_memory(owner, history, Strategy::Complete).map(|(_, imported)| imported)
 }
 
 /// Reduces the history to the highest epochs and slots of each validator that it names.
-fn highest(owner: &Owner, history: &Interchange) -> Result<Interchange, slashing::Error> {
-    let (ledger, _) = in_memory(owner, history, Strategy::Minimal)?;
+fn reduce_to_watermarks(owner: &Owner, history: &Interchange) -> Result<Interchange, slashing::Error> {
+    let (ledger, _) = import_in_memory(owner, history, Strategy::Minimal)?;
     let mut marks = ledger.export();
-    let named = history.keys();
-    marks.data.retain(|validator| named.contains(&validator.pubkey));
+    let listed_keys = history.keys();
+    marks.data.retain(|validator| listed_keys.contains(&validator.pubkey));
     Ok(marks)
 }
 
-fn in_memory(
+fn import_in_memory(
     owner: &Owner,
     history: &Interchange,
     strategy: Strategy,
@@ -347,7 +363,7 @@ fn in_memory(
     Ok((ledger, imported))
 }
 
-/// Whether the name exists, even as a link to a disk that is not mounted.
+/// Whether the path exists. A broken symbolic link counts too, because it may point to a disk that is not mounted.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -367,7 +383,8 @@ pub fn exists(path: &Path) -> Result<bool, Error> {
     }
 }
 
-fn rules<T>(path: &Path, result: Result<T, slashing::Error>) -> Result<T, Error> {
+/// Adds the ledger's path to an error of the slashing protection.
+fn with_ledger_path<T>(path: &Path, result: Result<T, slashing::Error>) -> Result<T, Error> {
     result.map_err(|error| rules_error(path, error))
 }
 

@@ -1,16 +1,19 @@
 //! The data directory of a node: every file in it, and how it is written safely.
 //!
+//! The *ledger* is the slashing protection database, the *brake* is the halt after a slashing, and a *parcel* is an encrypted backup of a
+//! node's key shares that its peers store.
+//!
 //! | subject | modules |
 //! |---|---|
 //! | which files there are, and where | [`names`], [`row`], [`DataDirectory`] |
-//! | what a file is that a user brings | [`formats`] |
+//! | recognising the files that users supply | [`formats`] |
 //! | writing completely or not at all | [`directory`] |
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
 //! | what a node remembers for its next start | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
 //!
-//! **Never here:** the rules of what may be signed (`slashing`), the ledger's tables and thread and the format of keystores (`custody`),
-//! a connection to a peer or a beacon node.
+//! **Never here:** a connection to a peer or a beacon node. The rules of what may be signed are in `slashing`. The ledger's tables and the
+//! format of keystores are in `custody`.
 //!
 //! **Read next:** [`names`], then [`ledger_setup`].
 

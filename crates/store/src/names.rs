@@ -1,7 +1,7 @@
 //! Every file in a node's data directory, and what becomes of it. Operators and earlier releases rely on the names, so they never change.
 //!
-//! Lower crates make the numbered names: `cluster` those of the deposit files (`deposit-data.json`, `deposit-data-1eth.json`), and
-//! `custody` those of the keystores and their passwords (`keystore-0.json`, `keystore-0.txt`).
+//! The numbered file names are not listed here. `cluster` makes the names of deposit files (`deposit-data.json`, `deposit-data-1eth.json`),
+//! and `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
 
 use crate::row::{Access::*, Backup::*, Place::*, Row, Shape::*, Switch::*, Writer::*};
 
@@ -19,8 +19,8 @@ macro_rules! table {
     };
 }
 
-// The columns are those of `Row`: where it lies, its shape, who writes it, its fate in a backup and a restore, that in a switch,
-// and what a confined node may do with it.
+// The columns are the fields of `Row`: the file's location, whether it is a directory, who writes it, how backups treat it, how a switch of
+// the lock treats it, and what a confined node may do with it.
 table! {
     /// The cluster lock.
     pub LOCK = "cluster-lock.json": Flag, File, SetUp, Built(1), Replaced, Read;
@@ -34,19 +34,19 @@ table! {
     pub LEDGER = "slashing-ledger.sqlite": Flag, File, Both, Rebuilt, Replaced, Closed;
     /// The declared signing history, which the first start imports into the ledger.
     pub SIGNING_HISTORY = "signing-history.json": Lock, File, Both, Built(1), Replaced, Closed;
-    /// Marks that the whole keys existed before the cluster did.
+    /// Marks that the key shares were split from existing validator keys.
     pub KEYS_SPLIT = "keys-split": Lock, File, SetUp, Copied(1), Stays, Closed;
     /// The node's flags.
     pub CONFIGURATION = "phalanx.toml": Lock, File, SetUp, Copied(1), Stays, Closed;
     /// The settings with which the node last started.
     pub LAST_START = "last-start.toml": Lock, File, Node, Copied(1), Stays, Closed;
-    /// In a restored directory: the files that settings had named elsewhere, each under the name of its flag.
+    /// In a restored directory: the files that the settings had named outside the data directory, each under the name of its flag.
     pub NAMED_FILES = "named-files": Lock, Directory, SetUp, Built(1), Stays, Closed;
     /// The directory with the suggested changes of the cluster.
     pub CHANGES = "changes": Ledger, Directory, Both, Omitted, Removed, Parts;
     /// The directory with the next lock and its keystores, until the node switches to them.
     pub NEXT = ".phalanx.next": Ledger, Directory, Both, Built(2), Replaced, Closed;
-    /// When the node's new shares begin, until it has started with them.
+    /// The epoch at which the node's new key shares begin. The file exists until the node first starts with them.
     pub FIRST_EPOCH = "first-epoch.json": Ledger, File, Both, Omitted, Replaced, Delete;
     /// The addresses of operators that have joined or got another position.
     pub PEER_ADDRESSES = "peer-addresses.json": Ledger, File, Node, Copied(1), Brought, Read,
@@ -74,22 +74,23 @@ table! {
     pub(crate) RESTORED = "restored": Ledger, File, Both, Rebuilt, Replaced, Delete;
     /// The slashed validators for which the node's brake has engaged.
     pub BRAKE = "brake.json": Ledger, File, Node, Copied(4), Stays, Write;
-    /// Those of them that the operator has acknowledged.
+    /// The slashed validators that the operator has acknowledged.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json": Ledger, File, Commands, Copied(4), Stays, Read;
-    /// The hash of a lock, and when the operator of a restored node has confirmed that its key shares have not expired.
+    /// The hash of a lock, and the time at which a restored node's operator confirmed that its key shares have not expired.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed": Ledger, File, Commands, Omitted, Stays, Delete;
     /// The public recovery keys of this node's backups.
     pub RECOVERY_KEYS = "recovery-keys.json": Ledger, File, Commands, Built(3), Stays, Read,
         damaged: "earlier backups do not restore after the next change of the cluster";
-    /// The hash of the present key shares, and the epoch after which they have begun.
+    /// The hash of the present key shares, and the last epoch of the shares before them.
     pub SHARES_BEGIN = "shares-begin": Ledger, File, Node, Copied(3), Replaced, Read;
-    /// In a restored directory, until the node has the cluster's present lock: the directory of the next three files.
+    /// The directory with a restored node's recovery secret, and with a parcel and lock that the operator has supplied. It exists until the
+    /// node has the cluster's present lock.
     pub RECOVERY = "recovery": Ledger, Directory, Both, Built(3), Stays, Closed;
     /// The directory with the parcels of this node and of its peers.
     pub PARCELS = "parcels": Ledger, Directory, Node, Omitted, Stays, Write;
     /// The hash of the cluster lock in the latest backup.
     pub(crate) LAST_BACKUP = "last-backup": Ledger, File, Commands, Rebuilt, Stays, Read;
-    /// The hashes of the locks of which the latest backup has all of this node's key shares, one on each line.
+    /// The hashes of the locks for which the latest backup has all of this node's key shares, one per line.
     pub(crate) BACKED_UP_SHARES = "backed-up-shares": Ledger, File, Commands, Rebuilt, Stays, Read;
     /// The watermarks of the peers' signatures that this node has seen.
     pub PEER_WATERMARKS = "witness.json": Ledger, File, Node, Omitted, Replaced, Write;
@@ -99,7 +100,7 @@ table! {
     /// The directory with the exits that enough operators have signed, until their validators have exited.
     pub COMPLETE_EXITS = "complete-exits": Ledger, Directory, Node, Copied(2), Stays, Write,
         damaged: "this node does not publish that exit";
-    /// Who has got signatures of exits.
+    /// The record of who has received signatures of exits.
     pub EXIT_RECORD = "exit-record.json": Ledger, File, Both, Copied(6), Stays, Write,
         damaged: "commands do not tell who has exit files";
     /// The secret with which this operator's command reads the signatures for exit files.
@@ -122,15 +123,15 @@ table! {
     pub RECORD = "record": Ledger, Directory, Node, Omitted, Stays, Write;
 }
 
-// What the creation of a cluster writes beside these.
+// Other files that the creation of a cluster writes.
 
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with the deposits that are still to be made, if the deposit files beside the lock have others.
+/// The directory with the deposits that are still to be made, if the deposit files beside the lock include deposits that were made already.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
-// While a cluster is set up or changed.
+// Files that exist while a cluster is set up or changed.
 
 /// The directory with all that `phalanx up` needs until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
@@ -144,13 +145,13 @@ pub const INVITED_OPERATOR: &str = "invited.json";
 /// What a newcomer to a running cluster has learned and confirmed.
 pub const NEWCOMER: &str = "newcomer.json";
 
-/// The lock of that cluster before the newcomer joins.
+/// The lock of a running cluster, as it was before the newcomer joined.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
-/// Where an operator puts the new lock of another one, if its node has missed the end of a ceremony.
+/// Where an operator puts another operator's copy of the new lock, if its node has missed the end of a ceremony.
 pub const FINISHED_LOCK: &str = "finished-lock.json";
 
-/// Among the suggestions: the invitation of a newcomer that the node serves.
+/// The invitation of a newcomer that the node serves. The file is in the directory of suggestions.
 pub const INVITATION: &str = "invitation.json";
 
 /// The inputs of a key ceremony that is not over.
@@ -159,10 +160,10 @@ pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 /// The inputs of a change of the cluster that is not over.
 pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 
-/// In that directory: the hash of the suggestion that is carried out.
+/// The hash of the suggestion that is being carried out. The file is in the directory of the next lock.
 pub const SUGGESTION: &str = "suggestion";
 
-/// The files of a directory that is still being written and cannot be replaced by a rename.
+/// The temporary directory inside a directory that is being written, if a rename cannot replace that directory.
 pub(crate) const DRAFT: &str = ".phalanx.draft";
 
 // Inside the directories of the table, and drafts.
@@ -170,28 +171,28 @@ pub(crate) const DRAFT: &str = ".phalanx.draft";
 /// The secret recovery key of the restored backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// The parcel that the operator has brought.
+/// The parcel that the operator has supplied with `restore --parcel`.
 pub const BROUGHT_PARCEL: &str = "recovery/parcel.json";
 
-/// The lock of that parcel.
+/// The cluster lock that belongs to the supplied parcel.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 
-/// Beside former keystores: the last epoch in which they could sign.
+/// The last epoch in which former keystores could sign. The file lies beside these keystores.
 pub const LAST_EPOCH: &str = "last-epoch";
 
-/// The next content of that file, while it is written.
+/// The temporary file to which the peers' watermarks are written before the rename.
 pub const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 
 // Endings that are appended to another file's name.
 
-/// After the ledger's name: its write-ahead log, as SQLite names it.
+/// The suffix that SQLite appends to the ledger's name for its write-ahead log.
 pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 
-/// After the ledger's name: the control socket of the running node.
+/// The suffix that is appended to the ledger's name for the running node's control socket.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
-/// After the ledger's name: a declared signing history, if the lock's directory is read-only.
+/// The suffix that is appended to the ledger's name for a declared signing history, if the lock's directory is read-only.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
-/// After the name of a declared signing history: marks that the ledger has imported it.
+/// The suffix that marks a declared signing history as imported into the ledger.
 pub(crate) const IMPORTED_SUFFIX: &str = ".imported";

@@ -1,4 +1,5 @@
-//! The parcels of a node and of its peers: one file for each operator and lock. `change::parcel` has the rules.
+//! Stores the parcels (encrypted share backups) of a node and its peers, one file for each operator and lock. The rules are in
+//! `change::parcel`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,9 +23,9 @@ pub struct ParcelStore {
 /// Reads the file of a parcel.
 ///
 /// # Errors
-/// It cannot be read, or is damaged.
+/// The file cannot be read, or is damaged.
 pub fn read(path: &Path) -> Result<Parcel, Error> {
-    // Other encodings of text take more room.
+    // The limit is four times a parcel's size, because the file may have been saved in a wider text encoding.
     let json = cluster_files::read(
         "parcel",
         path,
@@ -36,39 +37,42 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
 }
 
 impl ParcelStore {
-    /// Those beside this ledger. A damaged one counts as missing, so its operator sends it again.
+    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so its operator sends it again.
     pub fn open(data: &DataDirectory) -> ParcelStore {
         let directory = data.path(names::PARCELS);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
-        let paths = paths.filter(|path| path.extension() == Some("json".as_ref()));
-        ParcelStore {
-            labels: paths.filter_map(|path| Some((path.clone(), read(&path).ok()?.label()))).collect(),
-            directory,
+        let mut labels = BTreeMap::new();
+        for path in paths.filter(|path| path.extension() == Some("json".as_ref())) {
+            if let Ok(parcel) = read(&path) {
+                labels.insert(path, parcel.label());
+            }
         }
+        ParcelStore { directory, labels }
     }
 
-    /// The labels of all parcels.
+    /// Returns the labels of all parcels.
     pub fn all(&self) -> Vec<Label> {
         self.labels.values().copied().collect()
     }
 
-    /// The labels of this node's parcels.
+    /// Returns the labels of the parcels that belong to `node`.
     pub fn labels(&self, node: &NodePublicKey) -> Vec<Label> {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
 
-    /// This node's parcel of that lock.
+    /// Reads the parcel of `node` for this lock. A parcel that can no longer be read is forgotten, so that its operator sends it again.
     pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
-        let path = self
-            .labels
-            .iter()
-            .find(|(_, label)| label.node == *node && label.generation.lock == lock)?
-            .0
-            .clone();
-        read(&path).inspect_err(|_| _ = self.labels.remove(&path)).ok()
+        let (path, _) =
+            self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;
+        let path = path.clone();
+        let Ok(parcel) = read(&path) else {
+            self.labels.remove(&path);
+            return None;
+        };
+        Some(parcel)
     }
 
-    /// Stores the parcel of the operator at this position, in place of an earlier one of the same lock.
+    /// Stores the parcel of the operator at this position, replacing that operator's earlier parcel of the same lock.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -82,11 +86,11 @@ impl ParcelStore {
         Ok(())
     }
 
-    /// Deletes those that nobody needs any more.
+    /// Deletes the parcels that a node with the `present` and `next` locks no longer has to keep.
     pub fn sweep(&mut self, present: &LockSummary, next: Option<&LockSummary>) {
         let all = self.all();
         for (path, _) in self.labels.extract_if(.., |_, label| !label.is_kept(&all, present, next)) {
-            // The next start tries again.
+            // If the removal fails, the next start finds the file and tries again.
             let _ = fs::remove_file(path);
         }
     }

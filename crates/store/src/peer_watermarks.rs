@@ -1,7 +1,7 @@
 //! The watermarks of the peers' signatures that this node has seen, stored for the next start.
 //!
-//! Peers need them to detect an old ledger of their own. A lost or damaged file costs this node nothing, so it is
-//! written outside the signing path and without a sync.
+//! Peers need these watermarks to detect that their own ledger is an old copy. Losing the file does not harm this node, so it is written
+//! outside the signing path and without a sync.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,10 +18,10 @@ use tokio::task::JoinHandle;
 
 use crate::{DataDirectory, Error, names};
 
-/// Longest file that is read. An entry has about two hundred bytes.
+/// The maximum size of the file of watermarks. An entry has about two hundred bytes.
 const MAX_BYTES: u64 = 256 << 20;
 
-/// The file of one cluster.
+/// The file with the peers' watermarks for one cluster lock.
 #[derive(Clone, Debug)]
 pub struct WatermarkFile {
     path: PathBuf,
@@ -32,13 +32,13 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// Since when the node has listened without a break, and when this was written, in nanoseconds since genesis. Earlier releases
-    /// lack both.
+    /// Since when the node has listened without a break, in nanoseconds since genesis. Earlier releases lack this field.
     #[serde(default)]
     since_ns: i64,
+    /// When the file was written, in nanoseconds since genesis. Earlier releases lack this field.
     #[serde(default)]
     until_ns: i64,
-    /// By peer, since when it has reached the node without a break. Earlier releases lack it.
+    /// Since when each peer has reached the node without a break. Earlier releases lack this field.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }
@@ -61,27 +61,29 @@ struct Mark {
 }
 
 impl WatermarkFile {
-    /// The file next to this ledger, for the cluster with this lock.
+    /// Returns the file of watermarks in this data directory, for the lock with this hash.
     pub fn of(data: &DataDirectory, lock_hash: Root) -> WatermarkFile {
         WatermarkFile { path: data.path(names::PEER_WATERMARKS), lock_hash }
     }
 
-    /// Keeps the watermarks for the next lock of a changed cluster, whose operators may have other positions. Those of an operator
-    /// that has left are dropped. Nothing happens if the file is not of the former lock.
+    /// Rewrites the peers' watermarks for the next lock, in which the operators may have other positions. The watermarks of operators that
+    /// have left are dropped. Does nothing unless the file belongs to the former lock.
     pub(crate) fn carry_over(data: &DataDirectory, former: &cluster::Lock, next: &cluster::Lock) {
         let file = WatermarkFile::of(data, former.lock_hash);
-        let Some(content) = file.read().ok().filter(|content| content.lock_hash == former.lock_hash) else {
+        let Ok(content) = file.read() else { return };
+        if content.lock_hash != former.lock_hash {
             return;
-        };
+        }
         let operators = former.operators().unwrap_or_default();
-        let moved = |peer: PeerIndex| {
+        let new_position = |peer: PeerIndex| {
             let share = next.share_index(&operators.get(usize::from(peer.0))?.public_key).ok()?;
             Some(PeerIndex(share.number() - 1))
         };
         let PeerMemory { seen, since, linked, until } = memory(content);
-        let seen = seen.into_iter().filter_map(|(peer, marks)| Some((moved(peer)?, marks))).collect();
-        let linked = linked.into_iter().filter_map(|(peer, since)| Some((moved(peer)?, since))).collect();
-        // Without the file the node only cannot warn its peers.
+        let seen = seen.into_iter().filter_map(|(peer, marks)| Some((new_position(peer)?, marks))).collect();
+        let linked =
+            linked.into_iter().filter_map(|(peer, since)| Some((new_position(peer)?, since))).collect();
+        // An error is ignored. Without the file, the node merely cannot tell its peers that their ledgers are old.
         let _ = WatermarkFile::of(data, next.lock_hash).write(&PeerMemory { seen, since, linked, until });
     }
 
@@ -144,18 +146,19 @@ impl WatermarkFile {
         }
     }
 
-    /// Starts a task that writes the latest value of the channel, until the channel closes. The task takes each value out of the
-    /// channel, since the watermarks of a large cluster have megabytes.
+    /// Starts a task that writes each new value of the channel to the file, until the channel closes. The task moves the value out of the
+    /// channel to free its memory, because the watermarks of a large cluster take megabytes.
     pub fn store_latest(self, mut latest: watch::Receiver<Mutex<PeerMemory>>) -> JoinHandle<()> {
         tokio::spawn(async move {
-            let mut is_warned = false;
+            let mut has_warned = false;
             while latest.changed().await.is_ok() {
                 let file = self.clone();
                 let memory = std::mem::take(&mut *latest.borrow_and_update().lock());
                 let written = tokio::task::spawn_blocking(move || file.write(&memory)).await;
                 if let Ok(Err(error)) = written
-                    && !std::mem::replace(&mut is_warned, true)
+                    && !has_warned
                 {
+                    has_warned = true;
                     tracing::warn!(
                         topic = "witness", %error,
                         "cannot store the watermarks of the peers; this node will not have them after a restart"

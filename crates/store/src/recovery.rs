@@ -1,4 +1,5 @@
-//! What lets a backup outlive changes of the cluster: its recovery key, and the place of the node's lock among the cluster's locks.
+//! The files that let an old backup restore a node after the cluster has changed: the recovery keys, and the epoch at which the present key
+//! shares began.
 
 use change::parcel::Generation;
 pub use change::parcel::{RecoveryKey, RecoveryKeys};
@@ -7,10 +8,10 @@ use eth::Epoch;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The longest of these files.
+/// The maximum size of the files that this module reads.
 const MAX_BYTES: usize = 64 << 10;
 
-/// The keys of the node's backups. A damaged file has none, so the node asks for a backup.
+/// Reads the public recovery keys of the node's backups. A missing or damaged file gives no keys, so the node asks for a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
@@ -24,19 +25,19 @@ pub fn write_keys(data: &DataDirectory, keys: &RecoveryKeys) -> Result<(), Error
     directory::replace_file(&data.path(names::RECOVERY_KEYS), &keys.to_json(), 0o644)
 }
 
-/// Notes that the shares of this lock begin after that epoch.
+/// Records that the key shares of this lock begin after `last_old_epoch`.
 pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoch) -> Result<(), Error> {
     let note = format!("{} {last_old_epoch}\n", lock.shares_hash());
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// The generation of a lock with the present shares of the node with this ledger.
+/// Returns the generation of `lock`, using the node's record of when its present key shares began.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     generation_by(&note.unwrap_or_default(), lock)
 }
 
-/// The same by the content of [`names::SHARES_BEGIN`].
+/// Returns the generation of `lock`, given the content of the file [`names::SHARES_BEGIN`].
 pub fn generation_by(note: &[u8], lock: &Lock) -> Generation {
     let note = String::from_utf8_lossy(note);
     let epoch = note.strip_prefix(&lock.shares_hash().to_string()).and_then(|rest| rest.trim().parse().ok());

@@ -3,28 +3,28 @@
 /// One file or directory of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// Its name.
+    /// The name of the file or directory.
     pub name: &'static str,
-    /// Where it lies.
+    /// The directory that contains the file.
     pub place: Place,
-    /// Whether it is a directory.
+    /// Whether the name is that of a file or of a directory.
     pub shape: Shape,
-    /// Who writes it.
+    /// Who writes the file.
     pub writer: Writer,
-    /// What a backup and a restore do with it.
+    /// What a backup and a restore do with the file.
     pub backup: Backup,
-    /// What the switch to the next lock does with it.
+    /// What the switch to the next lock does with the file.
     pub switch: Switch,
-    /// What a confined node may do with it.
+    /// What a confined node may do with the file.
     pub access: Access,
-    /// What the node lacks when it passes over this JSON because it is damaged. Empty if checks need not name that.
+    /// The consequence if the node ignores this JSON file because it is damaged. Empty if checks need not report the damage.
     pub loss: &'static str,
 }
 
 /// Where a file lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// Where its own flag says, and by default beside the cluster lock.
+    /// At the path that the file's own flag gives, by default beside the cluster lock.
     Flag,
     /// Beside the cluster lock, whose directory may be read-only.
     Lock,
@@ -44,7 +44,7 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// The set-up, a restore or the operator. The node changes it only in a switch, so it may be read-only.
+    /// The set-up, a restore or the operator. The node changes the file only when it switches locks, so the file may be read-only.
     SetUp,
     /// The node.
     Node,
@@ -54,43 +54,43 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. The number is the first format of backups that has it.
+/// What a backup and a restore do with a file. A variant's number is the first version of the backup format that includes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
-    /// A restored node lacks it. For instance, it has not listened to its peers meanwhile.
+    /// Backups omit the file, so a restored node lacks it.
     Omitted,
-    /// It is copied as it is, if it exists.
+    /// The file is copied unchanged, if it exists.
     Copied(u64),
-    /// The backup selects or makes its content.
+    /// The backup selects or generates the file's content.
     Built(u64),
-    /// No backup has it, and the restore makes it.
+    /// Backups omit the file, and the restore creates it anew.
     Rebuilt,
 }
 
 /// What the switch to the next lock does with a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// Nothing.
+    /// The file stays as it is.
     Stays,
-    /// The file of this name in the directory of the next lock takes its place, if there is one.
+    /// The file is replaced by the file of the same name in the next lock's directory, if there is one.
     Brought,
-    /// It is deleted.
+    /// The file is deleted.
     Removed,
-    /// A step of `Succession::switch` may write or replace it.
+    /// A step of `Succession::switch` may write or replace the file.
     Replaced,
 }
 
 /// What a confined node may do with a file, or with the files in a directory. An intruder in the node can do the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Nothing.
+    /// The node has no access.
     Closed,
-    /// Read it.
+    /// The node may read the file.
     Read,
-    /// Read and delete it.
+    /// The node may read and delete the file.
     Delete,
-    /// Read, write and delete it.
+    /// The node may read, write and delete the file.
     Write,
-    /// It depends on the file in the directory.
+    /// The access differs between the files in the directory.
     Parts,
 }

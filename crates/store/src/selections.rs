@@ -1,8 +1,8 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! Peers send theirs once an epoch, and some never repeat them. Without them a restarted node would not know which validators
-//! aggregate, and would aggregate nothing until the next epoch. The engine verifies what comes from disk like what comes from
-//! peers. A lost or damaged file costs at most that, so nothing waits for the disk.
+//! Peers send their selection proofs once an epoch, and some never repeat them. Without stored proofs, a restarted node would not know
+//! which validators aggregate until the next epoch. That is all that a lost or damaged file costs, so nothing waits for the disk. The
+//! engine verifies stored proofs as it does those from peers.
 //!
 //! A peer cannot fill the disk or cause a deletion: only sets that the engine has accepted are stored, and only the clock decides
 //! which files are outdated.
@@ -23,28 +23,28 @@ use wire::charon::Codec;
 use crate::DataDirectory;
 use crate::names;
 
-/// Longest file. There is one for each peer and epoch; 10,000 validators take 4 MB.
+/// The maximum size of a file of proofs. There is one file for each peer and epoch, and 10,000 validators take 4 MB.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// Sets that may wait for the disk. More are not stored.
+/// The most sets of proofs that may be queued for the disk. Further sets are dropped.
 const WAITING: usize = 1_024;
 
-/// The most bytes of those sets together.
+/// The most bytes that the queued sets may have in total.
 const WAITING_BYTES: usize = 16 << 20;
 
-/// Epochs after the current one for which the engine takes selection proofs.
+/// For how many epochs after the current epoch the engine accepts selection proofs.
 const EPOCHS_AHEAD: u64 = 2;
 
 fn has_selections(set: &PartialSet) -> bool {
     matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution)
 }
 
-/// Whether a restart in the epoch `now` could use the proofs of that epoch.
+/// Whether a node that restarts in the epoch `now` could use selection proofs for `epoch`.
 fn is_current(epoch: Epoch, now: Epoch) -> bool {
     epoch.0.checked_sub(now.0).is_some_and(|ahead| ahead <= EPOCHS_AHEAD)
 }
 
-/// A set on its way to the disk.
+/// A set of selection proofs that is queued for the disk.
 struct Entry {
     file: String,
     bytes: Vec<u8>,
@@ -53,7 +53,7 @@ struct Entry {
     _waiting: OwnedSemaphorePermit,
 }
 
-/// Stores the sets of this node and its peers.
+/// Stores the partial selection proofs of this node and its peers.
 #[derive(Debug)]
 pub struct SelectionStore {
     sender: SyncSender<Entry>,
@@ -61,7 +61,7 @@ pub struct SelectionStore {
 }
 
 impl SelectionStore {
-    /// Reads what is stored for the current epoch and the next ones, deletes the rest, and starts to write.
+    /// Reads the proofs for the current and the coming epochs, deletes all others, and starts the thread that writes new proofs.
     pub fn open(
         data: &DataDirectory,
         codec: &Codec,
@@ -76,7 +76,7 @@ impl SelectionStore {
         (SelectionStore { sender, waiting_bytes: Arc::new(Semaphore::new(WAITING_BYTES)) }, sets)
     }
 
-    /// Stores a set, if it has selection proofs.
+    /// Queues a set of partial signatures for the disk, if it has selection proofs for the current or a coming epoch.
     pub fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
         let epoch = spec.epoch_of(set.duty.slot);
         if !has_selections(set) || !is_current(epoch, now) {
@@ -84,7 +84,7 @@ impl SelectionStore {
         }
         let bytes = codec.encode_partials(set);
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        // A disk that is too slow costs no more than a lost file.
+        // If the queue is full, the set is dropped. That only costs some aggregations after a restart.
         if let Ok(_waiting) = Arc::clone(&self.waiting_bytes).try_acquire_many_owned(size) {
             let _ = self.sender.try_send(Entry { file: file_name(epoch, from), bytes, now, _waiting });
         }
@@ -95,7 +95,7 @@ fn file_name(epoch: Epoch, peer: PeerIndex) -> String {
     format!("{epoch}-{peer}")
 }
 
-/// The epoch and peer of a file.
+/// Parses a file's name into the epoch and the peer of its proofs.
 fn parse_name(path: &Path) -> Option<(Epoch, PeerIndex)> {
     let (epoch, peer) = path.file_name()?.to_str()?.split_once('-')?;
     Some((Epoch(epoch.parse().ok()?), PeerIndex(peer.parse().ok()?)))
@@ -108,7 +108,7 @@ fn load(directory: &Path, codec: &Codec, now: Epoch) -> Vec<(PeerIndex, PartialS
             Some((epoch, peer)) if is_current(epoch, now) => {
                 let lines = fs::read_to_string(&path).unwrap_or_default();
                 let decoded = lines.lines().filter_map(|line| {
-                    // A crash may have cut the last line off.
+                    // A line that does not decode is skipped, because a crash may have truncated the last line.
                     let bytes = const_hex::decode(line).ok()?;
                     Some((peer, codec.partial_set(&bytes, peer).ok()?.set))
                 });
@@ -128,12 +128,12 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Writes until the store is dropped. Files of past epochs go whenever a new file begins.
+/// Appends the queued sets to their files until the store is dropped. Opening a new file also deletes the files of past epochs.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
     let mut open: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now, _waiting }) = receiver.recv() {
         if !open.contains_key(&name) {
-            let Some(file) = begin(directory, &name) else { continue };
+            let Some(file) = open_for_append(directory, &name) else { continue };
             open.insert(name.clone(), file);
             let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < now);
             for path in files(directory).iter().filter(|path| is_past(path)) {
@@ -145,13 +145,14 @@ fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
         let line = const_hex::encode(bytes) + "\n";
         *written += line.len() as u64;
         if *written <= MAX_BYTES {
-            // What cannot be written is missing after a restart, and that is all.
+            // A write error is ignored, because it only means that these proofs are missing after a restart.
             let _ = file.write_all(line.as_bytes());
         }
     }
 }
 
-fn begin(directory: &Path, name: &str) -> Option<(File, u64)> {
+/// Opens a file for appending, and returns it with its current length.
+fn open_for_append(directory: &Path, name: &str) -> Option<(File, u64)> {
     fs::create_dir_all(directory).ok()?;
     let file = OpenOptions::new().create(true).append(true).open(directory.join(name)).ok()?;
     let written = file.metadata().ok()?.len();

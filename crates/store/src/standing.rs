@@ -1,4 +1,4 @@
-//! Reads the markers of a node together. `change::standing` says what they mean.
+//! Reads all marker files of a node. Their meaning is defined in `change::standing`.
 
 use change::standing::{Markers, Standing};
 
@@ -6,7 +6,7 @@ use crate::succession::{FirstEpoch, Succession, left_lock};
 use crate::{DataDirectory, names};
 
 impl DataDirectory {
-    /// Where the node stands now.
+    /// Reads the marker files, and returns the node state that they show.
     pub fn standing(&self) -> Standing {
         let has = |name| self.path(name).exists();
         let succession = Succession::of(self);

@@ -1,4 +1,4 @@
-//! The next cluster lock of a node that changes in place: where it waits, and how it takes the place of the present one.
+//! Lock rotation: where a node's next cluster lock waits after a ceremony, and how it replaces the present lock.
 //!
 //! ```text
 //!   .phalanx.next/               from the ceremony's begin to the switch
@@ -33,7 +33,7 @@ use crate::exits::ExitStore;
 use crate::names::SUGGESTION;
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
-/// The file with the lock that is replaced.
+/// The name of the file with a copy of the lock that is being replaced.
 pub const FORMER_LOCK: &str = "former-lock.json";
 /// The directory with the ceremony's result.
 pub const OUTPUT: &str = "node";
@@ -49,32 +49,33 @@ pub struct NodePaths {
     pub keystores: PathBuf,
 }
 
-/// What a ceremony has made.
+/// The next cluster lock, as a ceremony has produced it.
 #[derive(Clone, Debug)]
 pub struct NextLock {
     /// The lock, with the signatures of all its operators.
     pub lock: Lock,
-    /// The last epoch of the old shares; `None` if they stay.
+    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
 }
 
-/// The place where a node's next lock waits.
+/// The directory in which a node's next lock waits for the switch.
 #[derive(Clone, Debug)]
 pub struct Succession {
     directory: PathBuf,
 }
 
 impl NodePaths {
-    /// The files of a node with this directory of keystores. Where a validator client signs it has none, and they are beside the lock.
+    /// Creates the paths for a node. Without a directory of `keystores`, as when a validator client signs, the default directory beside the
+    /// lock is used.
     pub fn new(data: &DataDirectory, keystores: Option<&Path>) -> NodePaths {
         let keystores = keystores.map_or_else(|| data.path(names::KEYSTORES), Path::to_owned);
         NodePaths { data: data.clone(), keystores }
     }
 
-    /// Checks that the lock and the keystores can be replaced. A node must not promise a handover that it cannot make.
+    /// Checks that the node can replace its lock, ledger and keystores. A node must not promise a handover that it cannot carry out.
     ///
     /// # Errors
-    /// One of them is read-only.
+    /// One of these files cannot be replaced, or the keystores are laid out for another program.
     pub fn require_replaceable(&self) -> Result<(), Error> {
         let refuse = |flag, path: &Path, cause: String| Error::Setting {
             flag,
@@ -85,7 +86,7 @@ impl NodePaths {
         };
         let lock = fs::read(self.data.lock())
             .map_err(|cause| refuse("--lock-file", self.data.lock(), cause.to_string()))?;
-        // Only an attempt shows a file that is mounted by itself.
+        // The lock is rewritten with its own content, because only an attempt shows whether the file can be replaced.
         replace_file(self.data.lock(), &lock, 0o444)
             .map_err(|error| refuse("--lock-file", self.data.lock(), error.to_string()))?;
         crate::directory::give_to_owner_of_parent(self.data.lock());
@@ -103,7 +104,8 @@ impl NodePaths {
             key.is_some() && is_named && path.parent() == Some(&self.keystores)
         };
         // New keystores at the top of the directory would hide those in a validator client's subdirectories.
-        if !KeystoreDirectory::read(&self.keystores, None)?.0.declared().all(is_own_layout) {
+        let (keystores, _) = KeystoreDirectory::read(&self.keystores, None)?;
+        if !keystores.declared().all(is_own_layout) {
             let why = format!(
                 "{} is laid out for another program, so the node does not change it. Name the directory with the \
                  keystore-N.json files of the ceremony, or change the cluster with `phalanx edit`",
@@ -118,42 +120,42 @@ impl NodePaths {
 }
 
 impl Succession {
-    /// The place in this directory.
+    /// Returns the directory of the next lock inside this data directory.
     pub fn of(data: &DataDirectory) -> Succession {
         Succession { directory: data.path(names::NEXT) }
     }
 
-    /// The directory itself.
+    /// Returns the path of the next lock's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// The ceremony's journal.
+    /// Returns the path of the ceremony's journal.
     pub fn journal(&self) -> PathBuf {
         self.directory.join(names::CHANGE_JOURNAL)
     }
 
-    /// Where the ceremony writes its result.
+    /// Returns where the ceremony writes its result.
     pub fn output(&self) -> PathBuf {
         self.directory.join(OUTPUT)
     }
 
-    /// Where an operator puts the new lock of another one, if its node has missed the end of the ceremony.
+    /// Returns where an operator puts another operator's copy of the new lock, if its node has missed the end of the ceremony.
     pub fn finished_lock(&self) -> PathBuf {
         self.directory.join(names::FINISHED_LOCK)
     }
 
-    /// The copies of this node's pending exits that the new shares have signed.
+    /// Returns the store of this node's pending exits as the new key shares have signed them.
     pub fn exits(&self) -> ExitStore {
         ExitStore::partial(&DataDirectory::at(&self.directory))
     }
 
-    /// The suggestion whose ceremony has begun.
+    /// Returns the suggestion whose ceremony has begun.
     pub fn suggestion(&self) -> Option<Id> {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
     }
 
-    /// Refuses work that must not happen between the begin of a ceremony and the switch.
+    /// Fails if the node is between the start of a ceremony and the switch to its new lock.
     ///
     /// # Errors
     /// The node is carrying out a change.
@@ -179,8 +181,8 @@ impl Succession {
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
-    /// Notes that this directory comes from a backup. The lost machine may have switched and signed, so the first start with the next
-    /// lock is that of a restored node.
+    /// Marks the next lock as coming from a backup or a parcel. The lost machine may already have signed with the new shares, so the node's
+    /// first start with that lock takes the precautions of a restored node.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -188,8 +190,8 @@ impl Succession {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Writes a lock and the shares of a parcel as a recovered result, completely or not at all. `addresses` is the next content of
-    /// [`names::PEER_ADDRESSES`].
+    /// Atomically stores a lock and the key shares from a parcel as the node's next lock, marked as recovered. `addresses` is the next
+    /// content of [`names::PEER_ADDRESSES`].
     ///
     /// # Errors
     /// A change is under way, or the files cannot be written.
@@ -202,7 +204,7 @@ impl Succession {
         self.require_none()?;
         let draft = Succession { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // No suggestion has this hash, so the node reports no change.
+        // The lock's hash stands in for a suggestion's ID. No suggestion has that ID, so the node reports no change.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -213,32 +215,32 @@ impl Succession {
         sync_parent(&self.directory)
     }
 
-    /// Whether it is [marked so](Succession::mark_recovered).
+    /// Whether the next lock is [marked as recovered](Succession::mark_recovered).
     pub(crate) fn is_recovered(&self) -> bool {
         self.directory.join(RECOVERED).exists()
     }
 
-    /// Deletes everything, after a ceremony that has made no lock or after the switch.
+    /// Deletes the next lock's directory, after the switch or after a ceremony that has produced no lock.
     ///
     /// # Errors
     /// The directory cannot be deleted.
     pub fn remove(&self) -> Result<(), Error> {
-        // A half deleted directory would be neither a change nor none.
-        let rest = self.directory.with_extension("removed");
-        remove_directory(&rest)?;
-        rename_if_there(&self.directory, &rest)?;
-        sync_parent(&rest)?;
-        remove_directory(&rest)
+        // The directory is renamed before it is deleted, so that a crash cannot leave half of a change behind.
+        let renamed = self.directory.with_extension("removed");
+        remove_directory(&renamed)?;
+        rename_if_there(&self.directory, &renamed)?;
+        sync_parent(&renamed)?;
+        remove_directory(&renamed)
     }
 
-    /// Deletes what a kill has left of a removal. A journal in it would keep key shares beyond their time.
+    /// Finishes a removal that a crash has interrupted. The leftover directory may have a journal with key shares.
     pub fn clear_leftovers(&self) {
-        // The next start tries again.
+        // If this fails, the next start tries again.
         let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
     }
 
-    /// Ends a ceremony that cannot end by itself, and returns where its files are kept. If the operator is mistaken and the lock
-    /// exists after all, the journal is the only copy of this node's new shares.
+    /// Abandons a stuck ceremony by archiving its directory, and returns the archive's path. The files are kept because the new lock may
+    /// exist after all, and the journal is then the only copy of this node's new shares.
     ///
     /// # Errors
     /// The directory cannot be moved.
@@ -250,13 +252,15 @@ impl Succession {
             .find(|path| !path.exists());
         let kept = kept.expect("a directory has fewer files than there are numbers");
         rename_if_there(&self.directory, &kept)?;
-        sync_parent(&kept).and_then(|()| sync_parent(&self.directory)).map(|()| kept)
+        sync_parent(&kept)?;
+        sync_parent(&self.directory)?;
+        Ok(kept)
     }
 
-    /// The ceremony's result, if it is there.
+    /// Reads the next lock without verifying it. Returns `None` if there is no next lock.
     ///
     /// # Errors
-    /// It is damaged.
+    /// The lock or its signing history is damaged.
     pub fn next_lock(&self) -> Result<Option<NextLock>, Error> {
         let output = self.output();
         if !ledger_setup::exists(&output.join(names::LOCK))? {
@@ -266,24 +270,25 @@ impl Succession {
         Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
     }
 
-    /// The ceremony's result, if it is there and the node's start would accept it. The first call takes seconds for thousands of validators.
+    /// Reads the next lock, and verifies it as the node's start would. Returns `None` if there is no next lock. The first call takes
+    /// seconds for thousands of validators.
     ///
     /// # Errors
-    /// It is damaged, or a start would refuse it.
+    /// The lock is damaged, or a start would refuse it.
     pub fn verified_next_lock(&self, config: &MembershipConfig) -> Result<Option<NextLock>, Error> {
         let Some(next) = self.next_lock()? else { return Ok(None) };
         cluster_files::verify_ahead(config, (&next.lock, &self.output().join(names::LOCK)), &self.directory)?;
         Ok(Some(next))
     }
 
-    /// Whether the switch is due or half done.
+    /// Whether the switch to the next lock has begun and is not finished.
     pub(crate) fn is_switching(&self) -> bool {
         self.directory.join(SWITCHING).exists()
     }
 }
 
-/// Puts away the key shares of an operator that has left the cluster, and notes that for every later start. Its node cannot learn when
-/// the new shares are safe, so only the operator deletes them.
+/// Marks the node as having left the cluster, and archives its key shares. The node cannot learn when the cluster's new shares are safe, so
+/// only the operator deletes the archived shares.
 ///
 /// # Errors
 /// The note cannot be written, or the keystores cannot be moved.
@@ -292,15 +297,16 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     if !paths.keystores.exists() {
         return Ok(());
     }
-    former::keep(&paths.keystores, &own_shares(lock, node), &archive(&paths.data, lock)?, None)
+    former::archive_keystores(&paths.keystores, &own_shares(lock, node), &archive(&paths.data, lock)?, None)
 }
 
-/// The hash of the lock of a cluster that the node with this directory has left.
+/// Returns the hash of the lock whose cluster this node has left, if it has left one.
 pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
     fs::read_to_string(data.path(names::LEFT)).ok()?.parse().ok()
 }
 
-/// The last epoch of the old shares, as the signing history that a ceremony has written contains it; `None` if the shares stay.
+/// Reads the last epoch of the old key shares from the signing history that a ceremony has written. Returns `None` if the old shares stay
+/// valid.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -310,7 +316,7 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// The note that no process has run with the node's new shares yet, and when they begin.
+/// The marker file which says that no process has used the node's new key shares yet, and when they begin.
 #[derive(Clone, Debug)]
 pub struct FirstEpoch(PathBuf);
 
@@ -321,12 +327,12 @@ struct FirstEpochContent {
 }
 
 impl FirstEpoch {
-    /// The note in this directory.
+    /// Returns the marker's location in this data directory.
     pub fn of(data: &DataDirectory) -> FirstEpoch {
         FirstEpoch(data.path(names::FIRST_EPOCH))
     }
 
-    /// Writes it for the shares of this lock.
+    /// Writes the marker for the key shares of this lock.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -335,29 +341,29 @@ impl FirstEpoch {
         replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
     }
 
-    /// The hash of the lock, and the last epoch of the old shares.
+    /// Reads the marker: the hash of the lock, and the last epoch of the old key shares.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
         let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
         let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;
         Some((content.lock_hash, content.last_old_epoch))
     }
 
-    /// Deletes it for good, before the shares sign anything.
+    /// Durably deletes the marker. Call this before the new key shares sign anything.
     ///
     /// # Errors
-    /// It cannot be deleted.
+    /// The marker cannot be deleted.
     pub fn remove(&self) -> Result<(), Error> {
         remove_file(&self.0)?;
         sync_parent(&self.0)
     }
 }
 
-/// The directory that keeps this former lock of the node with this directory.
+/// Returns the directory in which the former lock with this hash is archived.
 pub fn former_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
     data.path(names::FORMER_LOCKS).join(Id(lock_hash).to_string())
 }
 
-/// Makes the directory that keeps a former lock and its ledger, and returns it.
+/// Creates the archive directory for a former lock, copies the lock into it, and returns its path.
 fn archive(data: &DataDirectory, former: &Lock) -> Result<PathBuf, Error> {
     let archive = former_directory(data, former.lock_hash);
     make_directory(&archive)?;
@@ -365,50 +371,51 @@ fn archive(data: &DataDirectory, former: &Lock) -> Result<PathBuf, Error> {
     Ok(archive)
 }
 
-/// Only Linux tells it, and only there are files mounted into containers.
+/// Whether the path is a mount point, as a single file in a container can be. Always false on other systems than Linux.
 fn is_mount_point(path: &Path) -> bool {
     let (Ok(path), Ok(mounts)) = (path.canonicalize(), fs::read_to_string("/proc/self/mountinfo")) else {
         return false;
     };
+    // `mountinfo` escapes backslashes and spaces in octal, and has the mount point in its fifth field.
     let escaped = path.to_string_lossy().replace('\\', "\\134").replace(' ', "\\040");
     mounts.lines().any(|mount| mount.split(' ').nth(4) == Some(&escaped))
 }
 
-/// The public keys of a node's shares of a lock. A node that is no operator has none.
+/// Returns the public keys of a node's shares of a lock. A node that is no operator has none.
 pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes> {
     let Ok(share) = lock.share_index(node) else { return BTreeSet::new() };
     let position = usize::from(share.number()) - 1;
     lock.validators.iter().filter_map(|validator| Some(validator.shares.get(position)?.0)).collect()
 }
 
-/// The keystores of these shares. The directory may hold other files, of a validator client or of another cluster.
+/// Returns the paths of the keystores that hold these shares. Other keystores in the directory are ignored.
 fn keystores_of(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<Vec<PathBuf>, Error> {
     let (found, _) = KeystoreDirectory::read(directory, None)?;
     let wanted = found.declared().filter(|(_, key)| key.is_some_and(|key| shares.contains(&key)));
     Ok(wanted.map(|(path, _)| path.to_owned()).collect())
 }
 
-/// Moves a file, if it is there, or copies it to another file system.
-fn bring(from: &Path, to: &Path) -> Result<(), Error> {
+/// Moves a file if it exists. If the target is on another file system, the file is copied, and the original stays.
+fn move_or_copy(from: &Path, to: &Path) -> Result<(), Error> {
     match fs::rename(from, to) {
         Err(cause) if cause.kind() == io::ErrorKind::CrossesDevices => match fs::read(from) {
             Ok(bytes) => replace_file(to, &zeroize::Zeroizing::new(bytes), 0o400),
-            Err(cause) => unless_missing(from, Err(cause)),
+            Err(cause) => ignore_not_found(from, Err(cause)),
         },
-        renamed => unless_missing(to, renamed),
+        renamed => ignore_not_found(to, renamed),
     }
 }
 
 fn rename_if_there(from: &Path, to: &Path) -> Result<(), Error> {
-    unless_missing(from, fs::rename(from, to))
+    ignore_not_found(from, fs::rename(from, to))
 }
 
 fn remove_file(path: &Path) -> Result<(), Error> {
-    unless_missing(path, fs::remove_file(path))
+    ignore_not_found(path, fs::remove_file(path))
 }
 
 fn remove_directory(path: &Path) -> Result<(), Error> {
-    unless_missing(path, fs::remove_dir_all(path))
+    ignore_not_found(path, fs::remove_dir_all(path))
 }
 
 fn make_directory(path: &Path) -> Result<(), Error> {
@@ -420,7 +427,8 @@ fn sync_parent(path: &Path) -> Result<(), Error> {
     sync_directory(&path.with_file_name("."))
 }
 
-fn unless_missing(path: &Path, result: io::Result<()>) -> Result<(), Error> {
+/// Converts the result of a file operation, treating a missing file as success.
+fn ignore_not_found(path: &Path, result: io::Result<()>) -> Result<(), Error> {
     match result {
         Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(failed(path, cause)),
         _ => Ok(()),

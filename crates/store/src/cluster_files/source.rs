@@ -1,4 +1,4 @@
-//! Reads cluster files from a path or an address.
+//! Reads cluster files from a path or a URL.
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +9,13 @@ use url::Url;
 use crate::Error;
 use crate::formats::Format;
 
-/// Longest cluster file that is read from a disk. A file with 65,536 validators and four nodes has less than 100 MiB.
+/// The maximum size of a cluster file on disk. A file with 65,536 validators and four nodes has less than 100 MiB.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 
-/// Longest cluster file that is fetched. A file with 5,000 validators is shorter.
+/// The maximum size of a downloaded cluster file, which is enough for 5,000 validators.
 const MAX_FETCHED_BYTES: usize = 16 << 20;
 
-/// What the operator has to name.
+/// The kind of file that is expected, and the advice to give if the file is missing.
 #[derive(Clone, Copy)]
 struct Wanted {
     what: &'static str,
@@ -33,7 +33,7 @@ const DEFINITION: Wanted = Wanted {
 /// An address is fetched once, with limits of 10 s and 16 MiB.
 ///
 /// # Errors
-/// It cannot be read or fetched, or is no definition. A cluster lock is refused too.
+/// The source cannot be read or fetched, or is no cluster definition. A cluster lock is refused too.
 pub async fn load_definition(source: &str) -> Result<Definition, Error> {
     definition_of(load(source, DEFINITION).await?, &shown(source))
 }
@@ -49,13 +49,13 @@ pub fn read_definition(path: &Path) -> Result<Definition, Error> {
 /// Reads a definition or a lock, like [`load_definition`].
 ///
 /// # Errors
-/// It cannot be read or fetched, or is neither of the two.
+/// The source cannot be read or fetched, or is neither a definition nor a lock.
 pub async fn load_cluster_file(source: &str) -> Result<ClusterFile, Error> {
     load(source, EITHER).await
 }
 
 async fn load(source: &str, wanted: Wanted) -> Result<ClusterFile, Error> {
-    let json = match address(source) {
+    let json = match parse_url(source) {
         Some(url) => fetch(&url?).await?,
         None => read(Path::new(source), wanted)?,
     };
@@ -79,10 +79,10 @@ fn definition_of(file: ClusterFile, path: &Path) -> Result<Definition, Error> {
     }
 }
 
-/// The source as an address. `None` if it is a path.
-fn address(source: &str) -> Option<Result<Url, Error>> {
+/// Parses `source` as a URL. Returns `None` if it is a path.
+fn parse_url(source: &str) -> Option<Result<Url, Error>> {
     let (scheme, _) = source.split_once("://")?;
-    // The rest may be a secret, so the error does not repeat it.
+    // The error shows only the scheme, because the rest of the URL may contain a secret.
     let unusable = |why: String| Error::Fetch { url: format!("{scheme}://…"), why };
     let is_web = ["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
     if !is_web {
@@ -99,8 +99,9 @@ fn read(path: &Path, wanted: Wanted) -> Result<Vec<u8>, Error> {
     super::read(wanted.what, path, wanted.remedy, MAX_BYTES)
 }
 
+/// Returns the source for use in messages, without any secrets of a URL.
 fn shown(source: &str) -> PathBuf {
-    match address(source) {
+    match parse_url(source) {
         Some(Ok(url)) => web::shown(&url).into(),
         _ => source.into(),
     }

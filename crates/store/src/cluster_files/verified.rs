@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{DataDirectory, directory, names};
 
-/// The marker for one lock.
+/// The marker that one cluster lock has been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct VerifiedMarker {
     path: PathBuf,
@@ -22,7 +22,8 @@ pub(crate) struct VerifiedMarker {
 }
 
 impl VerifiedMarker {
-    /// The marker for a lock file with this content that has passed all checks, or all but those of wallets.
+    /// Computes the marker for a lock file with the content `json`. `with_wallets` tells whether the wallets' signatures are among the
+    /// checks.
     pub(super) fn new(
         data: &DataDirectory,
         key: &NodeKey,
@@ -33,13 +34,13 @@ impl VerifiedMarker {
         seal.update(b"phalanx verified lock");
         seal.update(&Sha256::digest(json));
         seal.update(&[u8::from(with_wallets)]);
-        // Another version may have more checks, also in this crate.
+        // Another release may have more checks, so the marker is valid only for this set of checks and this version.
         seal.update(&cluster::CHECKS.to_le_bytes());
         seal.update(env!("CARGO_PKG_VERSION").as_bytes());
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }
     }
 
-    /// Whether this marker was written.
+    /// Whether the marker's file exists and has exactly this marker.
     pub(super) fn exists(&self) -> bool {
         let mut kept = String::new();
         let length = self.text().len() as u64;
@@ -47,7 +48,7 @@ impl VerifiedMarker {
         read.is_ok() && kept == self.text()
     }
 
-    /// Writes the marker in place of another one.
+    /// Writes the marker, replacing any earlier marker. A failure is only logged.
     pub(crate) fn write(&self) {
         if let Err(error) = directory::replace_file(&self.path, self.text().as_bytes(), 0o644) {
             let path = self.path.display();

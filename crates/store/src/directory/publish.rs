@@ -14,7 +14,7 @@ use std::{fs, io};
 use super::{sync_directory, write_error};
 use crate::{Error, names};
 
-/// The only entry of a new disk.
+/// The only entry of a newly formatted disk, whose root therefore still counts as empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Where the draft is written.
@@ -27,9 +27,9 @@ enum DraftPlace {
 /// What to do with the draft of a killed run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Leftover {
-    /// Refuse: it may contain the only copy of keys, so the operator has to look at it.
+    /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Replace: the same content is written again.
+    /// Replace the draft, because the same content is written again.
     Replace,
 }
 
@@ -49,7 +49,7 @@ pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
     draft_place(directory, Leftover::Replace).map(|_| ())
 }
 
-/// Creates the directory with what `fill` writes. `fill` returns whether to continue.
+/// Creates a directory atomically. `fill` writes the content into a draft, and returns false to abort.
 pub(super) fn publish(
     directory: &Path,
     leftover: Leftover,
@@ -119,7 +119,7 @@ fn require_creatable(directory: &Path) -> Result<(), Error> {
 /// Checks that the directory is writable, by creating a directory in it.
 fn require_writable(directory: &Path) -> io::Result<()> {
     let trial = directory.join(format!(".phalanx.trial-{}", std::process::id()));
-    // A killed run may have left it. In a container every run has the same process id.
+    // A killed run may have left the trial directory, because in a container every run has the same process ID.
     let _ = fs::remove_dir(&trial);
     fs::create_dir(&trial)?;
     fs::remove_dir(&trial)
@@ -148,20 +148,22 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     let mut moved = Vec::new();
     for name in names {
         let place = directory.join(&name);
-        // A killed attempt may have moved it already.
+        // A killed attempt may have left a file of this name in the directory.
         remove(&place);
-        let is_moved = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
+        let result = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
         moved.push(place);
-        if let Err(error) = is_moved {
-            moved.iter().for_each(|place| remove(place));
+        if let Err(error) = result {
+            for place in &moved {
+                remove(place);
+            }
             return Err(error);
         }
     }
     Ok(())
 }
 
-/// Gives the directory the draft's restrictions. If another user owns it, the permissions of the files have to
-/// suffice.
+/// Removes from the directory the permissions that the draft lacks. That fails silently if another user owns the directory, and only the
+/// files' own permissions then protect them.
 fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
     let mode = |place: &Path| Ok::<u32, io::Error>(fs::metadata(place)?.permissions().mode());
     let private = mode(directory)? & (mode(draft)? | !0o777);
@@ -178,14 +180,14 @@ fn remove(path: &Path) {
     let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
 }
 
-/// A directory's parent and name, if it has one.
+/// Splits a path into its parent and its last component. Returns `None` if the path has no name, such as `/` or `..`.
 pub(super) fn split(directory: &Path) -> Option<(PathBuf, String)> {
     let name = directory.file_name()?.to_string_lossy().into_owned();
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     Some((parent.unwrap_or(Path::new(".")).to_owned(), name))
 }
 
-/// The same name in every run, so that the next run finds the secrets of a killed one.
+/// Returns the name of the draft for `name`. Every run uses the same name, so that it finds the secrets that a killed run has left.
 pub(super) fn draft_name(name: &str) -> String {
     format!(".{name}.draft")
 }
@@ -199,7 +201,7 @@ impl Draft {
             Ok(()) => Ok(Draft(path)),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match leftover {
                 Leftover::Refuse => Err(Error::Leftover { path }),
-                Leftover::Replace => match empty(&path) {
+                Leftover::Replace => match clear_draft(&path) {
                     Ok(()) => Ok(Draft(path)),
                     Err(cause) => Err(write_error(&path, cause)),
                 },
@@ -209,8 +211,8 @@ impl Draft {
     }
 }
 
-/// Empties the draft of a killed run. The draft itself stays: it shows that the files next to it are unfinished.
-fn empty(draft: &Path) -> io::Result<()> {
+/// Empties the draft of a killed run. The draft directory itself stays, because it shows that the files next to it are incomplete.
+fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());
     }
@@ -219,7 +221,7 @@ fn empty(draft: &Path) -> io::Result<()> {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        // After the rename there is nothing to remove; after an error the draft contains secrets.
+        // After a successful rename, nothing is left to remove. After an error, the draft may contain secrets and must go.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

@@ -1,5 +1,5 @@
-//! The file beside the ledger that says until when blocks may pay former fee recipients. Operators often restart right after a
-//! change.
+//! The file that says until when blocks may still pay a former fee recipient. This is stored because operators often restart their nodes
+//! right after a change.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, cluster_files, names};
 
-/// Longest such file that is read; it has room for 100,000 validators.
+/// The maximum size of the file of former fee recipients, which is enough for 100,000 validators.
 const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -21,12 +21,12 @@ struct Entry {
     former: Vec<(Address, Epoch)>,
 }
 
-/// The file of the node with this ledger.
+/// Returns the path of the file of former fee recipients.
 pub fn path(data: &DataDirectory) -> PathBuf {
     data.path(names::FORMER_FEE_RECIPIENTS)
 }
 
-/// The validators in the file; none if it is missing or damaged.
+/// Reads each validator's current and former fee recipients. A missing or damaged file gives an empty map.
 pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     let json = cluster_files::read("former fee recipients", path, "", MAX_BYTES);
     let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
@@ -36,19 +36,19 @@ pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     entries.into_iter().map(validator).collect()
 }
 
-/// The content of a file with these validators.
+/// Returns the JSON of a file with these validators.
 pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
-    let entry = |(key, one): (&GroupKey, &ValidatorConfig)| Entry {
+    let entry = |(key, config): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
-        fee_recipient: one.fee_recipient,
-        former: one.former_recipients.clone(),
+        fee_recipient: config.fee_recipient,
+        former: config.former_recipients.clone(),
     };
     let entries: Vec<Entry> = validators.iter().map(entry).collect();
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// The file's content for the node of a changed cluster. Without it, that node would take the registrations for a fresh change
-/// and accept the lock's fee recipients for two more epochs.
+/// Returns the fee recipients to store for the new node of a changed cluster. `holding` has the registrations that are in effect. Without
+/// this file, the new node would treat them as a fresh change, and accept the lock's fee recipients for two more epochs.
 pub fn handed_over(
     path: &Path,
     holding: &[SignedValidatorRegistration],

@@ -14,7 +14,7 @@ use signer::KeyTable;
 
 use crate::{DataDirectory, cluster_files, directory, fees, names};
 
-/// Longest such file that is read. It has room for eight branches of every slot in three epochs.
+/// The maximum size of the file of preferences. It is enough for eight branches of the chain in every slot of three epochs.
 const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -23,7 +23,7 @@ struct Entry {
     preferences: SignedProposerPreferences,
 }
 
-/// Clones share what is known. The default has no file and no validators.
+/// The cluster's published proposer preferences. Clones share one state. The default value has no file and no validators.
 #[derive(Clone, Default)]
 pub struct PreferenceStore(Arc<Shared>);
 
@@ -31,37 +31,37 @@ pub struct PreferenceStore(Arc<Shared>);
 struct Shared {
     preferred: Mutex<Preferred>,
     schedule: Mutex<GasLimitSchedule>,
-    /// Locked while the file is written.
+    /// The path of the file. The mutex is held while the file is written.
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit in the lock's registrations, if nobody chose it because the cluster's definition names none.
+    /// The gas limit in the lock's registrations if it is only a default, because the cluster's definition names no gas limit.
     unnamed: Option<u64>,
 }
 
 /// The gas limits that proposer preferences can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GasLimits {
-    /// That of the validator's registration.
+    /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The scheduled one, unless the operators chose the registered one or nothing is scheduled.
+    /// The network's scheduled gas limit. It is the registered limit instead if the operators chose that, or if nothing is scheduled.
     pub wanted: u64,
 }
 
 impl PreferenceStore {
-    /// Reads what was published before the restart. Only what a validator of the cluster has signed counts, because the
-    /// addresses in it may be paid.
+    /// Reads the preferences that were published before the restart. Their signatures are verified, because blocks may pay the fee
+    /// recipients in them.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
         let entries: Vec<Entry> = serde_json::from_slice(&json).unwrap_or_default();
-        let claim = |entry: &Entry| Verify {
+        let to_verify = |entry: &Entry| Verify {
             key: GroupKey(entry.pubkey),
             share: None,
             signing_root: Signed::ProposerPreferences(entry.preferences.message).signing_root(spec),
             signature: entry.preferences.signature,
         };
-        let verdicts = keys.verify(&entries.iter().map(claim).collect::<Vec<_>>());
+        let verdicts = keys.verify(&entries.iter().map(to_verify).collect::<Vec<_>>());
         let mut preferred = Preferred::default();
         for (entry, _) in entries.iter().zip(verdicts).filter(|(_, is_good)| *is_good) {
             preferred.publish(GroupKey(entry.pubkey), entry.preferences);
@@ -76,27 +76,28 @@ impl PreferenceStore {
         }))
     }
 
-    /// The proposer preferences that were published, and those that peers have signed.
+    /// Returns the proposer preferences that were published, and those that peers have signed.
     pub fn preferred(&self) -> MutexGuard<'_, Preferred> {
         self.0.preferred.lock()
     }
 
-    /// The network's gas limit schedule, as a beacon node last reported it.
+    /// Returns the network's gas limit schedule, as a beacon node last reported it.
     pub fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
         self.0.schedule.lock()
     }
 
-    /// The gas limits of a validator, given that of its changed registration and the scheduled one. A registration cannot say
-    /// whether its limit was chosen, so the defaults count as not chosen.
+    /// Returns a validator's registered and wanted gas limits. `changed` is the limit in a registration that replaces the lock's, and
+    /// `scheduled` is the network's.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
+        // A registration does not show whether the operators chose its gas limit, so a default value counts as not chosen.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.unnamed;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
     }
 
-    /// Stores proposer preferences that have the cluster's signature, and returns those to publish. If a proposal has published
-    /// ones already, these are returned instead. It blocks.
+    /// Stores fully signed proposer preferences, and returns the preferences to publish. If preferences were already published for a
+    /// proposal, the earlier preferences are returned instead. This function blocks on the disk.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
@@ -104,18 +105,21 @@ impl PreferenceStore {
     ) -> Vec<SignedProposerPreferences> {
         let file = self.0.file.lock();
         let mut preferred = self.preferred();
-        // The block of the last slot may still be under way.
+        // The previous slot's preferences are kept, because its block may still be in progress.
         preferred.forget_before(Slot(now.0.saturating_sub(1)));
-        let first = complete.into_iter().map(|(key, one)| preferred.publish(key, one)).collect();
+        let to_publish =
+            complete.into_iter().map(|(key, preferences)| preferred.publish(key, preferences)).collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
         let entries: Vec<Entry> = preferred.all().map(entry).collect();
-        // The engine's task must not wait for the disk.
+        // The mutex is released before the write, so that the engine's task never waits for the disk.
         drop(preferred);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
-        if let Some(Err(error)) = file.as_ref().map(|file| directory::replace_file(file, &json, 0o644)) {
+        if let Some(path) = file.as_ref()
+            && let Err(error) = directory::replace_file(path, &json, 0o644)
+        {
             tracing::warn!(topic = "bcast", %error, "cannot store the published preferences: a restart would forget them");
         }
-        first
+        to_publish
     }
 }
 
@@ -137,14 +141,14 @@ mod tests {
     #[test]
     fn published_preferences_outlast_a_restart_and_forged_ones_do_not() {
         let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
-        let (key, first) = signed(7, 20);
+        let (key, to_publish) = signed(7, 20);
         load(place.path(), &lock).publish(vec![signed(7, 3)], Slot(1));
-        assert_eq!(load(place.path(), &lock).publish(vec![(key, first)], Slot(10)), [first]);
-        assert_eq!(load(place.path(), &lock).publish(vec![signed(8, 20)], Slot(11)), [first]);
+        assert_eq!(load(place.path(), &lock).publish(vec![(key, to_publish)], Slot(10)), [to_publish]);
+        assert_eq!(load(place.path(), &lock).publish(vec![signed(8, 20)], Slot(11)), [to_publish]);
 
         let file = place.path().join("published-preferences.json");
         let stored = std::fs::read_to_string(&file).expect("written");
-        let (root, paid, signature) = (Root::ZERO, Address([7; 20]), first.signature);
+        let (root, paid, signature) = (Root::ZERO, Address([7; 20]), to_publish.signature);
         let message = format!(
             r#"{{"dependent_root":"{root}","proposal_slot":"20","validator_index":"0","fee_recipient":"{paid}","target_gas_limit":"0"}}"#
         );

@@ -19,12 +19,12 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// Lists the registrations. Those of a lock are not kept a second time.
+/// A function that lists the registrations. It avoids keeping a second copy of the registrations in the lock.
 type Held = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
 
 type Verdict = Result<Held, cluster::Error>;
 
-/// The registrations. Clones share them.
+/// The validators' builder registrations. Clones share one state.
 #[derive(Clone)]
 pub struct Registrations {
     lock_file: PathBuf,
@@ -44,8 +44,8 @@ impl Registrations {
         Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
     }
 
-    /// Starts to verify the registrations on one thread. All other checks of the lock have passed. If one is wrong,
-    /// `ending` is cancelled; otherwise the marker is written that the whole lock is verified.
+    /// Starts to verify the lock's registrations on a background thread, after all other checks of the lock have passed. An invalid
+    /// registration cancels `ending`. If all are valid, the marker of a verified lock is written.
     fn verify(
         lock: Arc<Lock>,
         lock_file: &Path,
@@ -65,34 +65,35 @@ impl Registrations {
         Registrations { lock_file: lock_file.to_owned(), verdict, changed: Arc::default() }
     }
 
-    /// Puts verified registrations in place of those that held before.
+    /// Replaces the validators' registrations with newer registrations, which the caller has verified.
     pub fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
         self.changed.lock().extend(newer);
     }
 
-    /// The registrations that replace those in the lock.
+    /// Returns the registrations that replace those in the lock.
     pub fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         self.changed.lock().clone()
     }
 
-    /// The validator's registration, if it is not the lock's.
+    /// Returns the registration that replaces the lock's for this validator, if there is one.
     pub fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
         self.changed.lock().get(key).copied()
     }
 
-    /// The registrations, once they are verified. `None` if one is wrong.
+    /// Waits until the lock's registrations are verified, and returns the registrations in effect. Returns `None` if any is invalid.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
-        let mut all = self.verdict.clone().await.ok()?();
+        let list_registrations = self.verdict.clone().await.ok()?;
+        let mut all = list_registrations();
         let changed = self.changed();
         all.retain(|held| !changed.contains_key(&GroupKey(held.message.pubkey)));
         all.extend(changed.into_values());
         Some(all)
     }
 
-    /// Reports a wrong registration, if one was found so far.
+    /// Fails if the background verification has found an invalid registration. Does not wait for the verification.
     ///
     /// # Errors
-    /// The same as for a wrong lock in [`Membership::load`].
+    /// The cluster lock is invalid, as in [`Membership::load`].
     pub fn require_valid(&self) -> Result<(), Error> {
         match self.verdict.peek() {
             Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error)),
@@ -105,13 +106,13 @@ fn check(lock: &Lock) -> Result<(), cluster::Error> {
     lock.check_batched(Check::Registrations, &BatchContext { workers: &Sequential, seed: batch_seed() })
 }
 
-/// The registrations in the lock. Locks of old versions have none.
+/// Returns the registrations in the lock. Locks of old versions have none.
 fn held_by(lock: Arc<Lock>) -> Held {
     Arc::new(move || lock.validators.iter().filter_map(|validator| validator.builder_registration).collect())
 }
 
 impl Membership {
-    /// Verifies the builder registrations of the lock at once, unless a start has done so, and writes no marker.
+    /// Verifies the lock's builder registrations now, unless an earlier start has verified them. Writes no marker.
     ///
     /// # Errors
     /// Those of [`Registrations::require_valid`].
@@ -122,8 +123,8 @@ impl Membership {
         check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
     }
 
-    /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one
-    /// shuts the node down.
+    /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
+    /// registration cancels `ending`, which shuts the node down.
     pub fn registrations(&self, ending: &CancellationToken) -> Registrations {
         match self.marker.clone() {
             None => Registrations::of_verified(held_by(Arc::clone(&self.lock))),

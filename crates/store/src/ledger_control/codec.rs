@@ -1,5 +1,5 @@
-//! The protocol of the control socket: one line of JSON for the request, one for the reply. Both programs belong to the same
-//! operator; each side still limits what it reads and how long it waits.
+//! The protocol of the control socket: one line of JSON for the request, and one line for the reply. Both sides belong to the same
+//! operator, but each still limits how much it reads and how long it waits.
 
 use std::io;
 use std::path::Path;
@@ -14,16 +14,16 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-/// Longest request that is read.
+/// The maximum size of a request on the control socket.
 const MAX_REQUEST_BYTES: u64 = 16 << 10;
 
-/// Longest reply that is read. A full page has less than a megabyte.
+/// The maximum size of a reply. A full page of the ledger has less than a megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
-/// How every release begins the refusal of a request that it does not know.
+/// The prefix with which every release refuses a request that it does not know.
 pub(super) const UNREADABLE: &str = "the request cannot be read";
 
-/// How long a line may take.
+/// The timeout for reading a request or writing a message.
 const LINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a reply may take: the disk may be slow, and other clients may be served first.
@@ -39,13 +39,13 @@ pub(super) struct Request {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Question {
-    /// It is answered whatever the lock is: a command may know only the ledger.
+    /// Reads a page of the ledger. The request's lock hash is ignored, because a command may know only the ledger's path.
     Read(PageRequest),
     #[serde(untagged)]
     Handover(Command),
 }
 
-/// The reply to [`Question::Read`]. A refusal has the form of [`Reply::Refused`], which is all that earlier releases answer.
+/// The reply to [`Question::Read`]. A refusal is encoded like [`Reply::Refused`], because earlier releases answer with that.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {
@@ -62,7 +62,7 @@ pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) ->
     exchange(socket, &Request { lock_hash, question: Question::Handover(command) }).await
 }
 
-/// The same for a page of the ledger.
+/// Requests a page of the ledger from the node at this socket. Returns `None` if no node listens there.
 pub(super) async fn request_page(socket: &Path, page: PageRequest) -> io::Result<Option<PageReply>> {
     exchange(socket, &Request { lock_hash: Root::ZERO, question: Question::Read(page) }).await
 }
@@ -71,7 +71,7 @@ async fn exchange<T: DeserializeOwned>(socket: &Path, request: &Request) -> io::
     use io::ErrorKind::{ConnectionRefused, InvalidInput, NotFound};
     let mut stream = match UnixStream::connect(socket).await {
         Ok(stream) => stream,
-        // No socket, a stale one, or a path too long for a socket.
+        // No node listens: the socket is missing or stale, or its path is too long.
         Err(error) if matches!(error.kind(), NotFound | ConnectionRefused | InvalidInput) => return Ok(None),
         Err(error) => return Err(error),
     };

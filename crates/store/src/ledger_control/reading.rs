@@ -11,23 +11,24 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// What a ledger holds. Beside a running node, each validator's history is at least as new as the call.
+/// The contents of a ledger. If its node is running, each validator's history includes at least everything up to the start of the reading.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the lock that used the ledger last.
     pub lock_hash: Root,
-    /// The histories of all its validators, in rising order of their keys.
+    /// The histories of all validators in the ledger, in ascending order of their keys.
     pub history: Interchange,
     /// The promised handover, if there is one.
     pub handover: Option<Handover>,
-    /// Whether a running node has answered. It goes on signing.
+    /// Whether the contents came from a running node, which continues to sign.
     pub is_node_running: bool,
 }
 
-/// Reads a ledger of any cluster. It blocks if the node is stopped, so it is for commands.
+/// Reads a ledger of any cluster, through its node if that is running. Reading the file of a stopped node blocks the thread, so this
+/// function is only for commands.
 ///
 /// # Errors
-/// The file is missing or damaged. Or another process has it open, and does not hand out its content.
+/// The file is missing or damaged, or another process has it open and does not serve its contents.
 pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> {
     let failed = |why: String| Error::LedgerRead { ledger: path.to_owned(), why };
     let socket = socket_path(path);
@@ -61,7 +62,9 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
                 is_node_running: true,
             });
         };
-        if request.after.replace(last) >= Some(last) {
+        // The pages must advance through the keys, or this loop would never end.
+        let previous_last = request.after.replace(last);
+        if previous_last >= Some(last) {
             return Err(failed("its node repeats itself. Stop it for this command".to_owned()));
         }
         histories.append(&mut page.histories);
@@ -72,8 +75,14 @@ fn read_file(path: &Path, detail: Detail) -> Result<LedgerContents, Error> {
     let store = SqliteStore::open_unowned(path)?;
     let lock_hash = store.lock_hash();
     let ledger = Ledger::open(store).map_err(|cause| Error::LedgerRules { path: path.to_owned(), cause })?;
-    let page = |after| Page::of(&ledger, PageRequest { after, detail }).histories;
-    let pages = std::iter::successors(Some(page(None)), |before| Some(page(Some(before.last()?.pubkey))));
-    let history = Interchange::new(ledger.genesis_validators_root(), pages.flatten().collect());
+    let mut histories = Vec::new();
+    let mut after = None;
+    loop {
+        let mut page = Page::of(&ledger, PageRequest { after, detail }).histories;
+        let Some(last) = page.last() else { break };
+        after = Some(last.pubkey);
+        histories.append(&mut page);
+    }
+    let history = Interchange::new(ledger.genesis_validators_root(), histories);
     Ok(LedgerContents { lock_hash, history, handover: ledger.handover(), is_node_running: false })
 }

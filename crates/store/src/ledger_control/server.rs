@@ -19,10 +19,10 @@ use crate::{DataDirectory, names};
 /// Connections that may wait while another one is served.
 const BACKLOG: u32 = 8;
 
-/// The pause after a failed accept: the system lacks a resource, and an immediate retry would fail too.
+/// The pause after a failed accept. The failure means that the system lacks a resource, so an immediate retry would fail too.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The control socket of the node with this ledger.
+/// Returns the path of the control socket that belongs to this ledger.
 pub(super) fn socket_path(ledger: &Path) -> PathBuf {
     let mut name = ledger.as_os_str().to_owned();
     name.push(names::CONTROL_SOCKET_SUFFIX);
@@ -63,7 +63,7 @@ impl ControlServer {
 
 impl Drop for ControlServer {
     fn drop(&mut self) {
-        // The socket file stays: a restarted node may have replaced it already.
+        // The socket file is not deleted, because a restarted node may already have replaced it with its own.
         self.0.abort();
     }
 }
@@ -76,11 +76,12 @@ fn listen(path: &Path) -> io::Result<UnixListener> {
     }
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
-    // Before `listen`, so that no other user can connect in between.
+    // The permissions are set before `listen`, so that no other user can connect in between.
     fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
     socket.listen(BACKLOG)
 }
 
+/// Reads one request from a connection and replies to it.
 async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
@@ -95,13 +96,14 @@ async fn serve_one(
                 Ok(page) => PageReply::Page { lock_hash, page },
                 Err(refusal) => PageReply::Refused(refusal.to_string()),
             };
-            return drop(codec::write(&mut stream, &reply).await);
+            let _ = codec::write(&mut stream, &reply).await;
+            return;
         }
         Ok(request) if request.lock_hash != lock_hash => Reply::Refused(format!(
             "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
         )),
         Ok(Request { question: Question::Handover(command), .. }) => {
-            let refusal = if is_this_node { None } else { refusal_beside(succession, command) };
+            let refusal = if is_this_node { None } else { refuse_during_own_ceremony(succession, command) };
             let reply = match refusal {
                 Some(refusal) => refusal,
                 None => ledger.execute(command, clock).await,
@@ -111,13 +113,13 @@ async fn serve_one(
         }
         Err(error) => Reply::Refused(format!("{}: {error}", codec::UNREADABLE)),
     };
-    // A client that is gone repeats its request.
+    // A write error is ignored, because a client that got no reply repeats its request.
     let _ = codec::write(&mut stream, &reply).await;
 }
 
-/// Refuses a command of another ceremony while the node holds one itself. A promise does not say whose it is, so one ceremony could
-/// withdraw that of the other, or take it for its own.
-pub(super) fn refusal_beside(succession: &Succession, command: Command) -> Option<Reply> {
+/// Returns a refusal if the node is in a ceremony of its own, unless the command only checks for a promise. The ledger does not record
+/// which ceremony made a promise, so a second ceremony could withdraw the first one's promise or rely on it.
+pub(super) fn refuse_during_own_ceremony(succession: &Succession, command: Command) -> Option<Reply> {
     if command == Command::Unchanged {
         return None;
     }

@@ -1,7 +1,7 @@
 //! Declared signing histories: finds, reads and writes them, and marks them as imported.
 //!
-//! `create cluster` writes one next to the cluster lock. If that directory is read-only, as in a volume of Kubernetes
-//! secrets, commands write it next to the ledger instead.
+//! `create cluster` writes a declared history next to the cluster lock. If that directory is read-only, as a volume of Kubernetes secrets
+//! is, commands write the history next to the ledger instead.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -12,18 +12,18 @@ use slashing::Interchange;
 use super::{check_import, exists, in_file, read_history};
 use crate::{DataDirectory, Error, directory, names};
 
-/// A declared history that was found.
+/// A declared signing history that was found on disk.
 pub(super) struct Declaration {
     /// The file.
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// Why it cannot be marked as imported, if so. No ledger may begin with it: if that ledger were lost, the next
-    /// one would begin with the same outdated history.
+    /// Why the file cannot be marked as imported, if that is so. No ledger may be created from such a file. If that ledger were lost, the
+    /// next ledger would be created from the same, now outdated history.
     pub(super) obstacle: Option<io::Error>,
 }
 
-/// The possible paths: next to the lock, then next to the ledger.
+/// Returns the paths at which a declared history can be: next to the lock, then next to the ledger.
 pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     let mut places = vec![data.path(names::SIGNING_HISTORY)];
     if data.ledger().parent() != data.lock().parent() {
@@ -32,7 +32,7 @@ pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     places
 }
 
-/// The paths that exist.
+/// Returns the paths at which a declared history exists.
 pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     let mut found = Vec::new();
     for place in places(data) {
@@ -68,8 +68,8 @@ fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     Ok(declared)
 }
 
-/// Writes a declared history next to the lock, or next to the ledger if the first directory is read-only. Replaces
-/// the earlier one.
+/// Writes a declared history next to the lock, or next to the ledger if the lock's directory is read-only. Replaces an earlier declaration
+/// at that path.
 pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, Error> {
     let json = history.to_json();
     let replace = |place: &Path| {
@@ -84,8 +84,8 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
         let place = places.next().expect("the path next to the lock");
         match replace(&place) {
             Ok(()) => return Ok(place),
-            Err(Error::Write { cause, .. }) if is_closed(&cause) && places.peek().is_some() => {}
-            Err(Error::Write { cause, .. }) if is_closed(&cause) => {
+            Err(Error::Write { cause, .. }) if is_read_only(&cause) && places.peek().is_some() => {}
+            Err(Error::Write { cause, .. }) if is_read_only(&cause) => {
                 return Err(advise_other_ledger_file(Error::Write { path: place, cause }));
             }
             Err(error) => return Err(error),
@@ -93,10 +93,10 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     }
 }
 
-/// Adds the remedy to the error of a file that can never be written beside the ledger.
+/// Turns the error for a read-only location into advice to choose another path for the ledger. Other errors are returned unchanged.
 pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     match error {
-        Error::Write { path, cause } if is_closed(&cause) => {
+        Error::Write { path, cause } if is_read_only(&cause) => {
             let path = path.display();
             let why =
                 format!("{path} cannot be written ({cause}): name a path where the ledger can be written");
@@ -106,8 +106,8 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     }
 }
 
-/// Whether the file can be renamed, which needs a writable directory and a file that is not a mount itself. The
-/// rename would fail only after the ledger was created.
+/// Checks that the file can be renamed to mark it as imported. That needs a writable directory, and a file that is no mount point. Without
+/// this check, the rename would fail only after the ledger was created.
 pub(super) fn can_be_marked(path: &Path) -> io::Result<()> {
     let trial = with_suffix(path, ".trial");
     // If the removal fails, the next step fails too.
@@ -116,18 +116,21 @@ pub(super) fn can_be_marked(path: &Path) -> io::Result<()> {
     let created = fs::File::create_new(&trial).map(drop);
     remove();
     if let Err(error) = created
-        && is_closed(&error)
+        && is_read_only(&error)
     {
         return Err(error);
     }
-    // A hard link fails on a file that is mounted by itself. Other link errors do not prevent a rename.
+    // Creating a hard link reveals whether the file is a mount point. Other errors of the link do not prevent a rename.
     let linked = fs::hard_link(path, &trial);
     remove();
-    linked.or_else(|error| if error.kind() == io::ErrorKind::CrossesDevices { Err(error) } else { Ok(()) })
+    match linked {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Err(error),
+        _ => Ok(()),
+    }
 }
 
-/// Whether the error is permanent for this user.
-fn is_closed(error: &io::Error) -> bool {
+/// Whether the error means that this user can never write there, as opposed to a temporary failure.
+fn is_read_only(error: &io::Error) -> bool {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem};
     matches!(error.kind(), CrossesDevices | PermissionDenied | ReadOnlyFilesystem)
 }

@@ -3,8 +3,8 @@
 //! **Doppelganger check.** The engine runs it at the first start of a cluster whose keys were split. A later start would see the
 //! attestations of the cluster itself, so a marker shows whether the check is still needed.
 //!
-//! **After Charon.** A Charon node keeps no ledger, so a ledger that begins in its directory lacks what that node has signed. The
-//! node at first signs only above what can have been signed, and ignores `--trust-ledger` until the ledger is trusted.
+//! **After Charon.** A Charon node keeps no ledger, so a ledger that is created in its directory lacks Charon's signatures. The node at
+//! first signs only above anything that Charon can have signed, and ignores `--trust-ledger` until the rollback check has passed.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -27,10 +27,14 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     let is_first = !exists(data.ledger())?;
     let declared = declared(data)?;
     let is_split = are_keys_split(data);
-    if !is_first || !declared.is_some_and(|(_, history)| is_split || has_signed_before(&history, now)) {
+    let Some((_, history)) = declared else { return Ok(false) };
+    // Another client may still sign with keys that were split or have signed before.
+    let may_sign_elsewhere = is_split || has_signed_before(&history, now);
+    if !is_first || !may_sign_elsewhere {
         return Ok(false);
     }
-    write_doppelganger_marker(data).map(|()| true)
+    write_doppelganger_marker(data)?;
+    Ok(true)
 }
 
 /// Whether the keys were split and their node has never started, so that its doppelganger check is still to come.
@@ -41,11 +45,11 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Writes the marker of the doppelganger check unless a node has run here, and returns whether it has written it. Call it before importing
-/// a history in which the whole keys have attested up to `last_target`: that is the only sign of keys that another program has split.
+/// Writes the marker of the doppelganger check unless a node has already run here, and returns whether it did. Call this before importing a
+/// history whose attestations reach `last_target`. Such a history is the only sign that another program has split existing keys.
 ///
-/// A changed cluster begins no check, because its old key shares sign until the handover. Its signs are a history beyond `now`, and a
-/// declared one that may reach `now`.
+/// No check begins for a changed cluster, because its old key shares keep signing until the handover. A changed cluster is recognised by an
+/// imported history that lies beyond `now`, or by a declared history that may reach `now`.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -54,15 +58,18 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    if now.is_some_and(|now| now < last_target) || first_existing(traces_of_a_node(data))?.is_some() {
+    let is_history_ahead = now.is_some_and(|now| now < last_target);
+    if is_history_ahead || first_existing(traces_of_a_node(data))?.is_some() {
         return Ok(false);
     }
     for file in declaration::find(data)? {
-        if read_history(&file)?.last_target(|_| true).is_some_and(|last| now.is_none_or(|now| now <= last)) {
+        let Some(last_declared) = read_history(&file)?.last_target(|_| true) else { continue };
+        if now.is_none_or(|now| now <= last_declared) {
             return Ok(false);
         }
     }
-    write_doppelganger_marker(data).map(|()| true).map_err(declaration::advise_other_ledger_file)
+    write_doppelganger_marker(data).map_err(declaration::advise_other_ledger_file)?;
+    Ok(true)
 }
 
 fn are_keys_split(data: &DataDirectory) -> bool {
@@ -85,16 +92,17 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the keys have signed elsewhere before. A history that reaches the present epoch may be that of a changed cluster, whose old
-/// key shares sign until then.
+/// Whether the history shows that the keys have attested elsewhere, with its last target before `now`. A history that reaches the current
+/// epoch does not count, because it may come from a changed cluster whose old key shares still sign.
 fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
     history.last_target(|_| true).is_some_and(|last| last < now)
 }
 
-/// What only Phalanx leaves next to a ledger, apart from the ledger.
+/// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// A file that shows that Phalanx has run here. A ledger that is missing then was lost, and may have held a promise.
+/// Returns a file that shows that Phalanx has run in this directory, if there is one. A missing ledger was then lost, and may have held the
+/// promise of a last epoch.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -102,7 +110,7 @@ pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> 
     first_existing(traces_of_a_node(data).into_iter().chain(declaration::places(data)))
 }
 
-/// The files that exist only where a ledger is, or has been.
+/// Returns the paths of the files that exist only where a ledger is or has been.
 fn traces_of_a_node(data: &DataDirectory) -> Vec<PathBuf> {
     let declared = declaration::places(data);
     let imported = declared.iter().map(|place| declaration::with_suffix(place, names::IMPORTED_SUFFIX));
@@ -120,17 +128,17 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Declares that a ledger begins after Charon. The next start creates it.
+/// Prepares a directory in which Charon has run, so that the next start creates a ledger that is known to lack Charon's signatures.
 ///
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // The marker comes first: without it, the declaration would say that the validators have never signed.
+    // The marker is written first. Without it, the declaration would claim that the validators have never signed.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }
 
-/// Deletes the marker of a ledger that began after Charon. To be called once the ledger is trusted.
+/// Deletes the marker of a ledger that was created after Charon. Call this once the ledger is trusted.
 pub fn remove_charon_marker(data: &DataDirectory) {
     // Usually there is no marker.
     let _ = fs::remove_file(data.path(names::AFTER_CHARON));

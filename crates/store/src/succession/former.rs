@@ -14,7 +14,9 @@ use std::path::{Path, PathBuf};
 use change::Id;
 use eth::{Epoch, PublicKeyBytes, Root};
 
-use super::{bring, keystores_of, left_lock, make_directory, remove_directory, remove_file, sync_parent};
+use super::{
+    keystores_of, left_lock, make_directory, move_or_copy, remove_directory, remove_file, sync_parent,
+};
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
@@ -23,13 +25,12 @@ use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 pub struct FormerShares {
     /// The directory of the keystores.
     pub keystores: PathBuf,
-    /// The last epoch in which they could sign, if that is noted.
+    /// The last epoch in which the key shares could sign, if it is recorded.
     pub last_epoch: Option<Epoch>,
 }
 
 impl FormerShares {
-    /// All that the node with this ledger and this present lock keeps. Shares of the present lock count only if the operator has left:
-    /// otherwise a switch is half done, or the operator has gone back to them.
+    /// Lists the node's archived keystores of former locks.
     ///
     /// # Errors
     /// A directory cannot be read.
@@ -40,6 +41,8 @@ impl FormerShares {
             return Ok(all);
         }
         let has_left = left_lock(data) == Some(present);
+        // Archived shares of the present lock count only if the operator has left the cluster. Otherwise they are still needed, because a
+        // switch is half done or the operator has gone back to that lock.
         let in_use = if has_left { None } else { Some(path.join(Id(present).to_string())) };
         let archives =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
@@ -59,9 +62,10 @@ impl FormerShares {
     /// Deletes the keystores with their passwords.
     ///
     /// # Errors
-    /// They cannot be deleted.
+    /// The keystores cannot be deleted.
     pub fn delete(&self) -> Result<(), Error> {
-        remove_directory(&self.keystores).and_then(|()| sync_parent(&self.keystores))
+        remove_directory(&self.keystores)?;
+        sync_parent(&self.keystores)
     }
 }
 
@@ -70,15 +74,16 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
     String::from_utf8(note).ok()?.trim().parse().ok().map(Epoch)
 }
 
-/// Moves the keystores of these shares into the directory of their former lock. It can be repeated after a kill at any point.
-pub(super) fn keep(
+/// Moves the keystores of these shares into the archive of their former lock. It is safe to repeat the call after a crash at any point.
+pub(super) fn archive_keystores(
     from: &Path,
     shares: &BTreeSet<PublicKeyBytes>,
     archive: &Path,
     last: Option<Epoch>,
 ) -> Result<(), Error> {
     let mut keystores = keystores_of(from, shares)?;
-    // A leaving operator may have the layout of a validator client, whose names repeat and whose passwords lie elsewhere.
+    // Keystores in subdirectories are left alone. They belong to a validator client's layout, in which names repeat and passwords are
+    // elsewhere.
     keystores.retain(|keystore| keystore.parent() == Some(from));
     let to = archive.join(names::KEYSTORES);
     if keystores.is_empty() || from.canonicalize().ok() == to.canonicalize().ok() {
@@ -88,12 +93,16 @@ pub(super) fn keep(
         replace_file(&archive.join(names::LAST_EPOCH), format!("{last}\n").as_bytes(), 0o644)?;
     }
     make_directory(&to)?;
-    // The password goes first, because a repeated call finds only the keystore.
+    // Each password file moves before its keystore, because a repeated call finds the password only through the keystore.
     let files: Vec<PathBuf> =
         keystores.into_iter().flat_map(|keystore| [keystore.with_extension("txt"), keystore]).collect();
-    files.iter().try_for_each(|file| bring(file, &to.join(file.file_name().unwrap_or_default())))?;
+    for file in &files {
+        move_or_copy(file, &to.join(file.file_name().unwrap_or_default()))?;
+    }
     sync_directory(&to)?;
-    // They are still there if they were copied to another file system.
-    files.iter().try_for_each(|file| remove_file(file))?;
+    // The originals still exist if they were copied to another file system.
+    for file in &files {
+        remove_file(file)?;
+    }
     sync_directory(from)
 }

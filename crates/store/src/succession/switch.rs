@@ -11,9 +11,9 @@ use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes};
 
 use super::{
-    FORMER_LOCK, FirstEpoch, NextLock, NodePaths, RECOVERED, SWITCHING, Succession, archive, bring, failed,
-    former, former_directory, keystores_of, make_directory, own_shares, remove_directory, rename_if_there,
-    sync_parent,
+    FORMER_LOCK, FirstEpoch, NextLock, NodePaths, RECOVERED, SWITCHING, Succession, archive, failed, former,
+    former_directory, keystores_of, make_directory, move_or_copy, own_shares, remove_directory,
+    rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
 use crate::exits::ExitStore;
@@ -27,7 +27,7 @@ struct Switching<'a> {
     paths: &'a NodePaths,
     former: Lock,
     next: Lock,
-    /// The last epoch of the old shares; `None` if they stay.
+    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     last_epoch: Option<Epoch>,
     /// The node's shares of the former and of the next lock.
     old_shares: BTreeSet<PublicKeyBytes>,
@@ -38,13 +38,13 @@ struct Switching<'a> {
 }
 
 impl Succession {
-    /// Puts the next lock and its keystores in the place of the present ones. The node does not run meanwhile.
+    /// Replaces the present lock and keystores with the next lock and its keystores. The node must be stopped.
     ///
     /// # Errors
-    /// A file cannot be read or written. The next call goes on.
+    /// A file cannot be read or written. The next call resumes the switch.
     pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
         let claim = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
-        // Some file systems have no locks.
+        // An error is ignored, because some file systems do not support locks.
         let _ = claim.lock();
         let Some(NextLock { lock: next, last_epoch }) = self.next_lock()? else { return Ok(()) };
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
@@ -67,7 +67,10 @@ impl Succession {
             last_epoch,
             ends,
         };
-        plan.operations().into_iter().try_for_each(|operation| switching.carry_out(operation))
+        for operation in plan.operations() {
+            switching.carry_out(operation)?;
+        }
+        Ok(())
     }
 }
 
@@ -81,7 +84,7 @@ impl Switching<'_> {
             Operation::ArchiveLock => archive(data, &self.former).map(drop),
             Operation::MarkRestored => {
                 backups::mark_restored(data)?;
-                // The backup may have lacked the old keystores.
+                // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
             Operation::StoreEnds { reports } => self.store_ends(reports),
@@ -92,7 +95,7 @@ impl Switching<'_> {
             }
             Operation::ArchiveKeystores => {
                 let ended = &self.old_shares - &self.new_shares;
-                former::keep(&self.paths.keystores, &ended, &self.archive, self.last_epoch)
+                former::archive_keystores(&self.paths.keystores, &ended, &self.archive, self.last_epoch)
             }
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
@@ -122,10 +125,11 @@ impl Switching<'_> {
         Ok(())
     }
 
+    /// Deletes the exits that the new key shares have signed, unless exits are carried over and the operator still has them pending.
     fn select_exits(&self, are_carried: bool) -> Result<(), Error> {
         let pending = ExitStore::partial(&self.paths.data);
         self.succession.exits().discard(|key, copy| !are_carried || !pending.has(key, copy.epoch))?;
-        // A switch to other shares puts this directory in the place of the exits that the old ones have signed.
+        // The directory must exist even if it is empty, because it later replaces the directory with the old shares' exits.
         make_directory(&self.succession.directory.join(names::EXITS))
     }
 
@@ -147,12 +151,13 @@ impl Switching<'_> {
         sync_parent(ledger)
     }
 
+    /// Deletes the old key shares' selection proofs, and replaces their partial exits with those of the new shares.
     fn replace_signatures(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         remove_directory(&data.path(names::SELECTIONS))?;
         let signed_again = self.succession.directory.join(names::EXITS);
         let exits = data.path(names::EXITS);
-        // If the directory is gone, an earlier attempt has put it in its place already.
+        // If the directory is gone, an earlier attempt has already moved it into place.
         if signed_again.exists() {
             ExitStore::partial(data).move_notes(&self.succession.exits())?;
             remove_directory(&exits)?;
@@ -161,6 +166,7 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
+    /// Carries the peers' watermarks over to the next lock, and replaces or deletes the other files as the table of files says.
     fn carry_notes(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
@@ -177,22 +183,24 @@ impl Switching<'_> {
     }
 }
 
-/// Gives each keystore the lowest free number. Its password goes first, so a repeated call finds the same number for both.
+/// Moves the keystores of these shares into `to`, each under the lowest free number. Fails if a keystore is missing afterwards.
 fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<(), Error> {
-    let lacking = || {
-        let arrived = KeystoreDirectory::read(to, None)?.0.declared().filter_map(|(_, key)| key).collect();
-        Ok::<BTreeSet<_>, Error>(shares - &arrived)
+    let missing_shares = || -> Result<BTreeSet<PublicKeyBytes>, Error> {
+        let (keystores, _) = KeystoreDirectory::read(to, None)?;
+        let arrived = keystores.declared().filter_map(|(_, key)| key).collect();
+        Ok(shares - &arrived)
     };
-    let wanted = lacking()?;
+    let wanted = missing_shares()?;
     let waiting = if wanted.is_empty() || !from.exists() { Vec::new() } else { keystores_of(from, &wanted)? };
     let mut free =
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
     for keystore in waiting {
         let target = free.next().expect("a directory has fewer files than there are numbers");
-        bring(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
-        bring(&keystore, &target)?;
+        // The password moves first. After a crash in between, the keystore's number is still free, so both files get the same number.
+        move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
+        move_or_copy(&keystore, &target)?;
     }
-    if let Some(share) = lacking()?.first() {
+    if let Some(share) = missing_shares()?.first() {
         let why = format!(
             "the keystore of this node's new key share {share} is missing or damaged. Put it back there or into {}, and start the \
              node again",
@@ -203,12 +211,12 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     sync_parent(&to.join(names::LOCK))
 }
 
-/// Keeps the password files whose keystores the operator has moved itself. There is no other copy of them.
+/// Archives the password files whose keystores the operator has moved away by hand, because they have no other copy.
 fn keep_lone_passwords(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.extension().is_some_and(|ending| ending == "txt") && !path.with_extension("json").exists() {
-            bring(&path, &archive.join(entry.file_name()))?;
+            move_or_copy(&path, &archive.join(entry.file_name()))?;
             let kept = archive.join(entry.file_name());
             tracing::warn!(topic = "change", kept = %kept.display(), "a new keystore was moved without its password: put this file beside it");
         }
