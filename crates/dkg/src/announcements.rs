@@ -1,12 +1,13 @@
-//! Announcements: an operator sends the same message to all others, and each accepts it only with the signatures of all.
+//! Announcements are the ceremony's consistent broadcast. An operator sends one message to all peers, and a peer accepts the message only
+//! if every operator has signed (*endorsed*) it.
 //!
 //! ```text
 //!  ours     Encode ─► Encoded ─► AskEndorsement to each ─► Endorsement of each ─► Announce to each
 //!  theirs   Endorse ─► signed, unless we have signed another one before ─► Announced ─► checked ─► accepted
 //! ```
 //!
-//! An operator signs only one announcement of each peer and topic, so two different ones cannot both have all signatures. That
-//! way no peer can announce one thing to some operators and another thing to others.
+//! An operator endorses only one announcement per peer and topic, so two different announcements cannot both collect all signatures. A peer
+//! therefore cannot tell different things to different operators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::{
 pub(crate) struct Announcements {
     /// The digest that we have signed for each peer and topic, and our signature.
     endorsed: BTreeMap<(PeerIndex, Topic), (Digest, [u8; SIGNATURE_LENGTH])>,
-    /// The announcements that we have accepted. A peer repeats them when it reconnects.
+    /// The digests of the accepted announcements. They are kept because a peer resends its announcements when it reconnects.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
     /// Our announcements that are being encoded.
     drafts: BTreeMap<Topic, Announcement>,
@@ -41,7 +42,7 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Has one of our announcements encoded, which is the first step.
+    /// Starts one of our announcements by asking the caller to encode it.
     pub(crate) fn encode(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
@@ -59,12 +60,12 @@ impl Announcements {
         let signature = plan.key.sign(&announcement.digest).to_vec();
         let signatures = BTreeMap::from([(plan.me(), signature)]);
         let own = OwnAnnouncement { announcement, signatures, complete: None };
-        out.extend(plan.others().map(|of| own.ask(of)));
+        out.extend(plan.others().map(|of| own.endorsement_request(of)));
         self.own.insert(topic, own);
-        self.finish(plan, topic, out);
+        self.send_if_endorsed(plan, topic, out);
     }
 
-    /// Endorses a peer's announcement.
+    /// Signs a peer's announcement. Fails if the peer has already asked us to sign a different announcement on the same topic.
     pub(crate) fn endorse(
         &mut self,
         plan: &Plan,
@@ -74,8 +75,8 @@ impl Announcements {
     ) -> Result<(), Cause> {
         let topic = announcement.content.topic();
         let digest = announcement.digest;
-        let signed = || (digest, plan.key.sign(&digest));
-        let (known, signature) = self.endorsed.entry((from, topic)).or_insert_with(signed);
+        let sign_digest = || (digest, plan.key.sign(&digest));
+        let (known, signature) = self.endorsed.entry((from, topic)).or_insert_with(sign_digest);
         if *known != digest {
             return Err(Cause::Equivocation(topic));
         }
@@ -83,8 +84,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// Takes a peer's signature of our announcement.
-    pub(crate) fn endorsed(
+    /// Verifies and stores a peer's signature of our announcement. Sends the announcement once all operators have signed.
+    pub(crate) fn add_endorsement(
         &mut self,
         plan: &Plan,
         by: PeerIndex,
@@ -99,7 +100,7 @@ impl Announcements {
             return Err(Cause::Endorsement(topic));
         }
         own.signatures.insert(by, signature);
-        self.finish(plan, topic, out);
+        self.send_if_endorsed(plan, topic, out);
         Ok(())
     }
 
@@ -116,15 +117,15 @@ impl Announcements {
         if self.accepted.get(&(from, topic)) == Some(&digest) {
             return Ok(content);
         }
-        let signers = plan.participants();
-        let is_endorsed = signatures.len() == usize::from(plan.operators())
-            && signers
-                .zip(&signatures)
-                .all(|(signer, signature)| is_signed(plan, signer, &digest, signature));
+        let has_all_signatures = signatures.len() == usize::from(plan.operators());
+        let mut signed_by = plan.participants().zip(&signatures);
+        let is_endorsed = has_all_signatures
+            && signed_by.all(|(signer, signature)| is_signed(plan, signer, &digest, signature));
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // The signatures include ours, but it may be from an earlier attempt, before this node lost its journal.
+        // Our own signature is not proof enough: it may come from an earlier attempt, before this node lost its journal. So require that we
+        // have endorsed this digest in the current attempt.
         if self.endorsed.get(&(from, topic)).is_none_or(|(known, _)| *known != digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));
         }
@@ -132,27 +133,27 @@ impl Announcements {
         Ok(content)
     }
 
-    /// Sends again what a peer may have missed.
-    pub(crate) fn repeat(&self, to: PeerIndex, out: &mut Vec<Output>) {
+    /// Resends our announcements, or our requests for endorsement, to a peer that has reconnected.
+    pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         for own in self.own.values() {
             match &own.complete {
                 Some(complete) => out.push(Output::Announce { to, announcement: Arc::clone(complete) }),
-                None if !own.signatures.contains_key(&to) => out.push(own.ask(to)),
+                None if !own.signatures.contains_key(&to) => out.push(own.endorsement_request(to)),
                 None => {}
             }
         }
     }
 
-    /// The peers that have not endorsed our announcement yet.
+    /// Returns the peers that have not yet endorsed our first incomplete announcement.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
-        let open = self.own.values().filter(|own| own.complete.is_none());
-        let silent = |own: &OwnAnnouncement| {
-            plan.others().filter(|peer| !own.signatures.contains_key(peer)).collect::<Vec<_>>()
+        let Some(incomplete) = self.own.values().find(|own| own.complete.is_none()) else {
+            return Vec::new();
         };
-        open.map(silent).next().unwrap_or_default()
+        plan.others().filter(|peer| !incomplete.signatures.contains_key(peer)).collect()
     }
 
-    fn finish(&mut self, plan: &Plan, topic: Topic, out: &mut Vec<Output>) {
+    /// Sends our announcement on `topic` to all peers, as soon as every operator has signed it.
+    fn send_if_endorsed(&mut self, plan: &Plan, topic: Topic, out: &mut Vec<Output>) {
         let Some(own) = self.own.get_mut(&topic) else { return };
         if own.complete.is_some() || own.signatures.len() < usize::from(plan.operators()) {
             return;
@@ -165,7 +166,7 @@ impl Announcements {
 }
 
 impl OwnAnnouncement {
-    fn ask(&self, of: PeerIndex) -> Output {
+    fn endorsement_request(&self, of: PeerIndex) -> Output {
         Output::AskEndorsement { of, announcement: self.announcement.clone() }
     }
 }

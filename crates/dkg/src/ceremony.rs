@@ -1,4 +1,5 @@
-//! The ceremony: all operators go through the same stages, and each stage begins when all have reached it.
+//! The ceremony's state machine. All operators go through the same stages, and the work of a stage begins when all operators have reached
+//! it.
 
 mod draft;
 mod peers;
@@ -21,12 +22,12 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output ends a ceremony, or belongs to its end. A node that restarts must still carry out these outputs.
+/// Whether the output is part of the ceremony's end. A restarted node must still carry out these outputs.
 pub fn is_end(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
 
-/// The part of one node in a ceremony.
+/// One node's state in a key ceremony.
 ///
 /// # What the caller must do
 ///
@@ -40,8 +41,8 @@ pub fn is_end(output: &Output) -> bool {
 ///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
 ///    and need this node to finish.
 ///
-/// After a crash, create the ceremony with the same plan and seed, replay the journal without carrying out the outputs, step with
-/// [`Input::Restarted`], and pass the collected outputs to [`resume`](Ceremony::resume). Then carry out what that leaves.
+/// After a crash, create the ceremony with the same plan and seed, and replay the journal without carrying out the outputs. Then step with
+/// [`Input::Restarted`], pass the collected outputs to [`resume`](Ceremony::resume), and carry out the outputs that remain.
 ///
 /// # What the ceremony promises
 ///
@@ -56,7 +57,7 @@ pub struct Ceremony {
     seed: Seed,
     peers: Peers,
     stage: Stage,
-    /// Whether the work of the stage has begun. It begins when all operators have reached the stage.
+    /// Whether the current stage's work has begun, which happens when all operators have reached the stage.
     has_begun: bool,
     is_over: bool,
     announcements: Announcements,
@@ -69,8 +70,8 @@ pub struct Ceremony {
 }
 
 impl Ceremony {
-    /// A ceremony that waits for its peers. Each ceremony needs a new seed; a ceremony that resumes after a crash needs its old
-    /// one.
+    /// Creates a ceremony that waits for its peers. A new ceremony needs a fresh seed. A ceremony that resumes after a crash needs its
+    /// original seed.
     pub fn new(plan: Plan, seed: Seed) -> Ceremony {
         Ceremony {
             peers: Peers::new(&plan),
@@ -89,20 +90,19 @@ impl Ceremony {
         }
     }
 
-    /// Applies an input and appends the resulting outputs to `out`. After [`Output::Finished`] or [`Output::Failed`] there are
-    /// no more.
+    /// Applies an input, and appends the resulting outputs to `out`. Does nothing after [`Output::Finished`] or [`Output::Failed`].
     pub fn step(&mut self, input: Input, out: &mut Vec<Output>) {
         if self.is_over {
             return;
         }
-        let taken = match self.take(input, out) {
-            // The lock is complete, so no message of a peer can prevent the result any more.
-            Err(_) if self.stage >= Stage::Storing => Ok(()),
-            taken => taken,
-        };
-        if let Err(failure) = taken.and_then(|()| self.advance(out)) {
+        let mut result = self.apply_input(input, out);
+        // Once the lock is complete, a peer's bad message must not make the ceremony fail.
+        if self.stage >= Stage::Storing {
+            result = Ok(());
+        }
+        if let Err(failure) = result.and_then(|()| self.advance(out)) {
             self.is_over = true;
-            // There will be no lock without this node's signature, so the old shares may go on signing.
+            // The new lock cannot be completed without this node's signature, so the old shares can safely continue to sign.
             if self.stage >= Stage::Lock && !self.has_signed() && self.handover.is_bound(&self.plan) {
                 out.push(Output::WithdrawHandover);
             }
@@ -110,11 +110,13 @@ impl Ceremony {
         }
     }
 
-    /// Restores the outputs for this node after a restart. `out` has the outputs of the replayed journal: they were carried out
-    /// or are lost. Peers get theirs again when they reconnect. Outputs that end the ceremony stay.
+    /// Turns the outputs of a replayed journal, in `out`, into the outputs that are still due after a restart.
+    ///
+    /// Keeps the outputs that end the ceremony, and repeats the unanswered requests to the caller. Messages for peers are dropped, because
+    /// the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_end);
-        // A peer may wait for this step, even if this node only waits for others to leave.
+        // Always report the current step. A peer may be waiting for that report, even if this node has finished.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
@@ -125,7 +127,7 @@ impl Ceremony {
             out.extend(self.handover.unpromised(&self.plan).map(Output::PromiseHandover));
         }
         if self.stage == Stage::Storing && self.has_begun && !self.is_stored {
-            out.extend(self.made().map(|made| Output::Store(Box::new(made))));
+            out.extend(self.result().map(|result| Output::Store(Box::new(result))));
         }
     }
 
@@ -137,63 +139,66 @@ impl Ceremony {
         self.draft.lock()
     }
 
-    /// This node's shares for the finished lock of another operator; none if this ceremony did not make the lock.
+    /// Returns this node's key shares for a finished lock that another operator has supplied, or `None` if this ceremony did not make that
+    /// lock.
     ///
     /// A verified lock proves that all operators have their shares, so a node that missed the end needs nothing else.
     pub fn shares_of(&self, lock: &Lock) -> Option<Vec<SecretKey>> {
-        let me = usize::from(self.plan.share_of(self.plan.me())?.number()) - 1;
+        let position = usize::from(self.plan.share_of(self.plan.me())?.number()) - 1;
         let keys = self.draft.signers(SignedObject::LockHash);
-        let is_ours = |(validator, keys): (&Validator, &Keys)| {
-            let share = validator.shares.get(me);
+        let has_our_keys = |(validator, keys): (&Validator, &Keys)| {
+            let share = validator.shares.get(position);
             validator.group_key == keys.group_key()
                 && share.is_some_and(|share| share.0.0 == keys.secret.public_key().to_bytes())
         };
-        let fits = !keys.is_empty()
+        let is_from_this_ceremony = !keys.is_empty()
             && lock.validators.len() == keys.len()
-            && lock.validators.iter().zip(keys).all(is_ours);
-        if !fits {
+            && lock.validators.iter().zip(keys).all(has_our_keys);
+        if !is_from_this_ceremony {
             return None;
         }
         Some(keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether another operator may have a complete lock: this node has signed it, or is leaving the cluster, so that its signature is
-    /// not needed.
+    /// Whether another operator may already have a complete lock. That is possible once this node has signed the lock. It is also possible
+    /// if this node is leaving the cluster, because the lock does not need its signature.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
 
-    /// Whether this node has sent its signature of the lock, or the message that stands for it.
+    /// Whether this node has sent its signature of the lock, or the placeholder that a leaving operator sends instead.
     fn has_announced_signature(&self) -> bool {
         self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_begun)
     }
 
-    /// The last epoch of the old shares, if the new ones replace any; known before any operator signs the new lock.
+    /// Returns the last epoch in which the old shares may sign, if this ceremony replaces shares. The epoch is known before any operator
+    /// signs the new lock.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.handover.last_epoch(&self.plan)
     }
 
-    /// The current stage, and the operators that are missing.
+    /// Returns the current stage, and the operators that the ceremony is waiting for.
     pub fn waiting(&self) -> Waiting {
         let peers = if self.has_begun { self.missing() } else { self.peers.late(&self.plan, self.stage) };
         Waiting { stage: self.stage, peers }
     }
 
-    fn take(&mut self, input: Input, out: &mut Vec<Output>) -> Result<(), Failure> {
+    /// Passes an input to the part of the ceremony that handles it.
+    fn apply_input(&mut self, input: Input, out: &mut Vec<Output>) -> Result<(), Failure> {
         match input {
-            Input::Joined(peer) => self.meet_peer(peer, out),
+            Input::Joined(peer) => self.on_peer_joined(peer, out),
             Input::Left(peer) => self.peers.left(peer),
             Input::Restarted => self.peers.await_all(),
             Input::Reached { peer, step } => self.peers.reached(peer, step),
             Input::Encoded(announcement) => self.announcements.begin(&self.plan, announcement, out),
-            Input::Endorse { from, announcement, request_id } => self
-                .announcements
-                .endorse(&self.plan, from, (&announcement, request_id), out)
-                .map_err(|why| Failure::by(from, why))?,
-            Input::Endorsement { by, topic, signature } => self
-                .announcements
-                .endorsed(&self.plan, by, (topic, signature), out)
-                .map_err(|why| Failure::by(by, why))?,
+            Input::Endorse { from, announcement, request_id } => {
+                let result = self.announcements.endorse(&self.plan, from, (&announcement, request_id), out);
+                result.map_err(|why| Failure::by(from, why))?;
+            }
+            Input::Endorsement { by, topic, signature } => {
+                let result = self.announcements.add_endorsement(&self.plan, by, (topic, signature), out);
+                result.map_err(|why| Failure::by(by, why))?;
+            }
             Input::Announced { from, announcement } => {
                 let content = self.announcements.accept(&self.plan, from, announcement)?;
                 self.take_announcement(from, content).map_err(|why| Failure::by(from, why))?;
@@ -209,13 +214,13 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // After signing the lock, continue: another operator may need only this node.
+            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may need only this node to finish.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
-            Input::SignedUpTo(epoch) => self.handover.answer(epoch),
+            Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
             Input::HandoverPromised => {
                 if self.handover.unpromised(&self.plan).is_some() {
-                    self.handover.promised();
+                    self.handover.mark_promised();
                     self.sign(out);
                 }
             }
@@ -225,12 +230,12 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Repeats to a peer that has connected what it may have missed.
-    fn meet_peer(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
+    /// Marks a peer as connected, and resends the messages that the peer may have missed.
+    fn on_peer_joined(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         self.peers.joined(peer);
-        self.announcements.repeat(peer, out);
-        self.key_generation.repeat(peer, out);
-        self.signatures.repeat(self.plan.me(), peer, out);
+        self.announcements.resend(peer, out);
+        self.key_generation.resend(peer, out);
+        self.signatures.resend(self.plan.me(), peer, out);
     }
 
     fn take_announcement(&mut self, from: PeerIndex, content: Announcement) -> Result<(), Cause> {
@@ -239,14 +244,16 @@ impl Ceremony {
                 self.handover.take(&self.plan, from, (epoch, session))
             }
             Announcement::NodeSignature(signature) => {
-                self.node_signatures.take(from, signature);
+                self.node_signatures.insert_if_absent(from, signature);
                 Ok(())
             }
-            about_keys => self.key_generation.take_announcement((&self.plan, &self.seed), from, about_keys),
+            key_announcement => {
+                self.key_generation.take_announcement((&self.plan, &self.seed), from, key_announcement)
+            }
         }
     }
 
-    /// Goes from stage to stage as far as possible.
+    /// Advances through the stages until one of them has to wait.
     fn advance(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         loop {
             if !self.has_begun {
@@ -254,9 +261,9 @@ impl Ceremony {
                     return Ok(());
                 }
                 self.has_begun = true;
-                self.begin(out)?;
+                self.begin_stage(out)?;
             }
-            if !self.is_done(out)? {
+            if !self.try_finish_stage(out)? {
                 return Ok(());
             }
             let Some(next) = self.plan.after(self.stage) else {
@@ -270,22 +277,22 @@ impl Ceremony {
         }
     }
 
-    /// The operators whose part of the stage's work is missing.
+    /// Returns the operators whose contribution to the current stage is missing.
     fn missing(&self) -> Vec<PeerIndex> {
-        let silent = self.announcements.missing(&self.plan);
-        if !silent.is_empty() {
-            return silent;
+        let missing_endorsers = self.announcements.missing(&self.plan);
+        if !missing_endorsers.is_empty() {
+            return missing_endorsers;
         }
         match self.stage {
             Stage::Keys => {
-                let makers = self.key_generation.missing(&self.plan);
-                if makers.is_empty() { self.handover.missing(&self.plan) } else { makers }
+                let missing_for_keys = self.key_generation.missing(&self.plan);
+                if missing_for_keys.is_empty() { self.handover.missing(&self.plan) } else { missing_for_keys }
             }
             Stage::Lock if self.handover.unpromised(&self.plan).is_some() => vec![self.plan.me()],
             Stage::Deposits | Stage::Registrations | Stage::Lock if self.is_leaving() => Vec::new(),
             Stage::Deposits | Stage::Registrations | Stage::Lock => {
-                let object = self.signed_now();
-                let missing = object.iter().map(|object| self.signatures.missing(&self.plan, *object));
+                let objects = self.objects_to_sign();
+                let missing = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
                 missing.max_by_key(Vec::len).unwrap_or_default()
             }
             Stage::NodeSignatures => self.node_signatures.missing(self.plan.participants()),
@@ -293,8 +300,8 @@ impl Ceremony {
         }
     }
 
-    /// What the shares sign in this stage.
-    fn signed_now(&self) -> Vec<SignedObject> {
+    /// Returns the objects that the key shares sign in the current stage.
+    fn objects_to_sign(&self) -> Vec<SignedObject> {
         match self.stage {
             Stage::Deposits => self.draft.deposits().collect(),
             Stage::Registrations => vec![SignedObject::Registrations],
@@ -304,55 +311,58 @@ impl Ceremony {
     }
 
     /// Begins this node's part of the stage's work.
-    fn begin(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
+    fn begin_stage(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         match self.stage {
             Stage::Keys => {
-                let begun = self.key_generation.begin(&self.plan, &self.seed, &mut self.announcements, out);
-                begun.map_err(Failure::without_culprit)?;
+                self.key_generation
+                    .begin(&self.plan, &self.seed, &mut self.announcements, out)
+                    .map_err(Failure::without_culprit)?;
                 self.handover.begin(&self.plan, out);
             }
             Stage::Deposits | Stage::Registrations => self.sign(out),
             Stage::Lock => {
                 if !self.is_leaving() {
-                    self.draft.write(&self.plan, self.seed.draw("lock check", 0))?;
+                    self.draft.build_lock(&self.plan, self.seed.draw("lock check", 0))?;
                 }
+                // The ledger must promise the old shares' last epoch before this node signs, or old and new shares could overlap.
                 match self.handover.unpromised(&self.plan) {
                     Some(handover) => out.push(Output::PromiseHandover(handover)),
                     None => self.sign(out),
                 }
             }
-            Stage::NodeSignatures => self.sign_as_node(out),
+            Stage::NodeSignatures => self.sign_with_node_key(out),
             Stage::Storing if self.is_leaving() => self.is_stored = true,
             Stage::Storing => {
                 self.draft.lock_mut().check(Check::NodeSignatures).map_err(Failure::without_culprit)?;
-                out.extend(self.made().map(|made| Output::Store(Box::new(made))));
+                out.extend(self.result().map(|result| Output::Store(Box::new(result))));
             }
             Stage::Gathering | Stage::Done | Stage::Leaving => {}
         }
         Ok(())
     }
 
-    /// Whether all operators have done the stage's work. Takes over its result.
-    fn is_done(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
+    /// If all operators have done the current stage's work, stores the result in the lock draft and returns true.
+    fn try_finish_stage(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         match self.stage {
             Stage::Gathering | Stage::Done | Stage::Leaving => return Ok(true),
             Stage::Storing => return Ok(self.is_stored),
             Stage::Keys => {
-                let is_made =
+                let has_keys =
                     self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
                 if let Some(session) = self.key_generation.session() {
-                    let report = self.handover.report(&self.plan, session);
-                    report.into_iter().for_each(|report| self.announcements.encode(report, out));
+                    if let Some(report) = self.handover.report(&self.plan, session) {
+                        self.announcements.encode(report, out);
+                    }
                     self.handover.check(session)?;
                 }
-                if !is_made || !self.handover.missing(&self.plan).is_empty() {
+                if !has_keys || !self.handover.missing(&self.plan).is_empty() {
                     return Ok(false);
                 }
-                self.draft = LockDraft::new(&self.plan, self.key_generation.made())?;
+                self.draft = LockDraft::new(&self.plan, self.key_generation.generated_keys())?;
             }
             _ if !self.missing().is_empty() => return Ok(false),
             _ if self.is_leaving() => {}
-            // They are verified together with the registrations, which is faster.
+            // The deposit signatures are verified in the next stage, in one batch with the registrations.
             Stage::Deposits => {}
             Stage::Registrations => {
                 let signed = self.draft.signed_messages(&self.plan);
@@ -374,39 +384,39 @@ impl Ceremony {
         Ok(true)
     }
 
-    /// Signs with this node's shares what the stage needs.
+    /// Signs the current stage's objects with this node's key shares.
     fn sign(&mut self, out: &mut Vec<Output>) {
         if self.is_leaving() {
             return;
         }
-        for object in self.signed_now() {
+        for object in self.objects_to_sign() {
             let roots = self.draft.roots(&self.plan, object);
             self.signatures.sign(&self.plan, object, (self.draft.signers(object), &roots), out);
         }
     }
 
-    /// Signs the lock with this node's key. A node that leaves sends a message that stands for the signature.
-    fn sign_as_node(&mut self, out: &mut Vec<Output>) {
+    /// Signs the lock hash with this node's identity key. A node that is leaving the cluster sends the placeholder `LEAVING` instead.
+    fn sign_with_node_key(&mut self, out: &mut Vec<Output>) {
         let signature = if self.is_leaving() {
             LEAVING.to_vec()
         } else {
             self.plan.key.sign(&self.draft.hash().0).to_vec()
         };
-        self.node_signatures.take(self.plan.me(), signature.clone());
+        self.node_signatures.insert_if_absent(self.plan.me(), signature.clone());
         self.announcements.encode(Announcement::NodeSignature(signature), out);
     }
 
-    /// The node signatures of the new lock, by its operators.
+    /// Verifies every participant's signature of the lock hash. Returns the signatures of the new lock's operators, in their order.
     fn check_node_signatures(&self) -> Result<Vec<Vec<u8>>, Failure> {
         let hash = self.draft.hash();
         let mut signatures = Vec::new();
         for (peer, signature) in self.node_signatures.iter() {
             let is_member = self.plan.share_of(peer).is_some();
-            let is_right = match self.plan.node(peer) {
+            let is_valid = match self.plan.node(peer) {
                 Some(node) if is_member => node.verify(&hash.0, signature),
                 _ => *signature == LEAVING,
             };
-            if !is_right {
+            if !is_valid {
                 return Err(Failure::by(peer, Cause::NodeSignature));
             }
             if is_member {
@@ -416,14 +426,14 @@ impl Ceremony {
         Ok(signatures)
     }
 
-    fn made(&self) -> Option<CeremonyResult> {
+    fn result(&self) -> Option<CeremonyResult> {
         let lock = self.draft.lock()?.clone();
         let shares =
             self.draft.signers(SignedObject::LockHash).iter().map(|keys| keys.secret.clone()).collect();
         Some(CeremonyResult { lock, shares, last_old_epoch: self.last_old_epoch() })
     }
 
-    /// Whether this operator leaves the cluster: it helps to make the new shares and gets none.
+    /// Whether this operator is leaving the cluster. A leaving operator helps to make the new shares, but receives no share.
     pub fn is_leaving(&self) -> bool {
         self.plan.share_of(self.plan.me()).is_none()
     }

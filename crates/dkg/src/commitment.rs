@@ -4,7 +4,7 @@ use bls::{Commitment, PublicKey};
 
 use crate::Cause;
 
-/// A dealer's commitment for a validator, if all its points are keys.
+/// Builds a dealer's commitment for one validator. Fails if any point is not a valid public key.
 pub(crate) fn read_commitment(
     validator: u32,
     points: impl Iterator<Item = Result<PublicKey, bls::Error>>,
@@ -15,7 +15,7 @@ pub(crate) fn read_commitment(
         .map_err(|problem| Cause::Commitment { validator, problem: problem.to_string() })
 }
 
-/// Whether a dealer's commitment for a validator has as many points as the threshold.
+/// Checks that a dealer's commitment for a validator has as many points as the threshold.
 pub(crate) fn check_length(validator: u32, threshold: u8, points: &[[u8; 48]]) -> Result<(), Cause> {
     if points.len() == usize::from(threshold) {
         return Ok(());

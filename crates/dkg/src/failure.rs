@@ -1,4 +1,4 @@
-//! Why a ceremony failed, and through which operators.
+//! Why a ceremony failed, and which operators are at fault.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use qbft::PeerIndex;
 
 use crate::{SignedObject, Topic};
 
-/// The end of a ceremony without keys.
+/// Describes why a ceremony ended without producing keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The operators at fault, ascending; empty if none is known to be.
+    /// The operators at fault, in ascending order. The list is empty if the fault cannot be attributed.
     pub culprits: Vec<PeerIndex>,
     /// The cause.
     pub cause: Cause,
@@ -27,7 +27,7 @@ impl Failure {
     }
 }
 
-/// The cause of a failure. The messages follow the names of the culprits.
+/// The cause of a failure. Each error message is printed after the culprits' names, so "it" in a message means the culprit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
     /// The operator asked for endorsements of two different announcements of one topic.
@@ -47,7 +47,7 @@ pub enum Cause {
          have to start over"
     )]
     EarlierAttempt(Topic),
-    /// Not exactly one entry for each validator.
+    /// The operator's message does not have exactly one entry for each validator.
     #[error("it sent {0} for other validators than those of this ceremony")]
     Validators(&'static str),
     /// A commitment of the wrong length, or with invalid points.
@@ -64,16 +64,16 @@ pub enum Cause {
     /// A share that does not match the dealer's commitment.
     #[error("its share for us of validator {0} does not match its commitment")]
     Share(u32),
-    /// A message of the other algorithm.
+    /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
     #[error("it uses another algorithm than the one that was agreed on")]
     Algorithm,
-    /// An invalid key for the ceremony.
+    /// The operator's ephemeral key for the ceremony is invalid.
     #[error("its key for the ceremony is refused: {0}")]
     CeremonyKey(String),
-    /// Two operators announced the same key. One copied it, and it is unknown which.
+    /// Two operators announced the same ephemeral key. The ceremony cannot tell which operator copied the key.
     #[error("operators {} and {} announced the same key for the ceremony: one has copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
-    /// Other key shares than those in the lock of the running cluster.
+    /// The operator announced public key shares that differ from the lock of the running cluster.
     #[error("its key shares are not those of the cluster lock")]
     OldShares,
     /// A message of another ceremony.
@@ -82,16 +82,16 @@ pub enum Cause {
     /// A message without a valid signature by the operator's key for the ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
-    /// A message that names other operators than its sender, or operators that do not take part.
+    /// The message claims a different sender, or names an operator that does not take part.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
-    /// Two different messages where one is expected.
+    /// The operator sent two different messages of the same kind for one validator.
     #[error("it sent a different message for validator {0} before")]
     Contradiction(u32),
-    /// A dealer distributes something else than its old share.
+    /// In a resharing, the dealer distributed a secret other than its old key share.
     #[error("it distributes something else than its old share of validator {0}")]
     OldShare(u32),
-    /// More complaints about a dealer than there can be liars.
+    /// At least a threshold of members complained about a dealer, so at least one complaint is honest.
     #[error(
         "so many operators did not get their share of validator {0} from it that not all of them can lie"
     )]
@@ -99,34 +99,37 @@ pub enum Cause {
     /// The share that a dealer revealed after a complaint is wrong, too.
     #[error("after a complaint it revealed a share of validator {0} that does not match its commitment")]
     Justification(u32),
-    /// The operator announced a wrong share key, or a dealer sent it another commitment than us. It is unknown which.
+    /// The operator's public key share does not match our commitments. Either the operator lied, or a dealer sent different commitments to
+    /// the operator and to us.
     #[error("the keys of operator {}'s shares do not follow from the commitments that this node received", .0.0)]
     ShareKeys(PeerIndex),
-    /// The dealer did not reveal the share, or the member complained to some operators only. It is unknown which.
+    /// A member's complaint has no answer. Either the dealer withheld the share, or the member did not send the complaint to the dealer.
     #[error(
         "operator {} complained about its share from operator {}, which revealed none: one of the two lies", .1.0, .0.0
     )]
     UnansweredComplaint(PeerIndex, PeerIndex),
-    /// A share of zero is public. Only a dealer that chose its polynomial last can cause it; by chance it never happens.
+    /// A share would be zero, and so known to everyone. This never happens by chance: a dealer must have chosen its polynomial after seeing
+    /// the other polynomials.
     #[error("operator {}'s share of validator {} would be zero, which is no accident: start over", .0.0, .1)]
     ZeroShare(PeerIndex, u32),
     /// Keys that do not follow from the commitments.
     #[error("its keys for validator {0} do not follow from the commitments")]
     Keys(u32),
-    /// Signatures that are not by the operator's shares.
+    /// The operator's partial signatures do not verify against its public key shares.
     #[error("its signatures of {0} are not by its shares")]
     Signatures(SignedObject),
-    /// Not the node's signature of the lock.
+    /// The operator's node signature does not verify against our lock hash.
     #[error("its node signed another lock")]
     NodeSignature,
-    /// Our ledger cannot promise the handover: the ceremony took too long, or too many operators lied about the epoch.
+    /// The old shares have already signed after their agreed last epoch. Either the ceremony took too long, or too many operators reported
+    /// a false epoch.
     #[error(
         "the old key shares were to expire after epoch {last}, but have signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
         /// The last epoch that was agreed on.
         last: Epoch,
-        /// The epoch in which they have signed.
+        /// The latest epoch in which the old shares have signed.
         signed: Epoch,
     },
     /// A message that cannot be decoded.

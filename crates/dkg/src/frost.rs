@@ -23,7 +23,7 @@ pub(crate) struct Frost {
     operators: Vec<PeerIndex>,
     threshold: u8,
     validators: u32,
-    /// Our secret polynomials, one for each validator. They are kept to send shares again.
+    /// Our secret polynomials, one for each validator. They are kept so that shares can be resent to a peer that reconnects.
     polynomials: Vec<Polynomial>,
     commitments: PerOperator<Vec<Commitment>>,
     shares: PerOperator<Vec<SecretKey>>,
@@ -50,24 +50,24 @@ impl Frost {
     /// Draws our polynomials and returns their commitments with proofs.
     pub(crate) fn deal(&mut self, seed: &Seed) -> Result<Announcement, bls::Error> {
         let me = share_index(self.me);
-        let mut openings = Vec::new();
+        let mut announced = Vec::new();
         let mut commitments = Vec::new();
         for validator in 0..self.validators {
             let polynomial = Polynomial::random(self.threshold, &mut seed.stream("polynomial", validator))?;
             let commitment = polynomial.commitment()?;
             let proof = polynomial.prove(&commitment, me, &mut seed.stream("proof", validator))?;
             let points = commitment.points().iter().map(PublicKey::to_bytes).collect();
-            openings.push(FrostCommitment { validator, proof, commitment: points });
+            announced.push(FrostCommitment { validator, proof, commitment: points });
             commitments.push(commitment);
             self.polynomials.push(polynomial);
         }
-        self.commitments.take(self.me, commitments);
-        let own = self.polynomials.iter().map(|polynomial| polynomial.share(me));
-        self.shares.take(self.me, own.collect::<Result<_, _>>()?);
-        Ok(Announcement::FrostCommitments(openings))
+        self.commitments.insert_if_absent(self.me, commitments);
+        let own_shares = self.polynomials.iter().map(|polynomial| polynomial.share(me));
+        self.shares.insert_if_absent(self.me, own_shares.collect::<Result<_, _>>()?);
+        Ok(Announcement::FrostCommitments(announced))
     }
 
-    /// The shares for a member; none before we have dealt.
+    /// Returns a member's shares of our polynomials, one for each validator. The list is empty until we have dealt.
     pub(crate) fn shares_for(&self, member: PeerIndex) -> Vec<Share> {
         let share = |(validator, polynomial): (u32, &Polynomial)| {
             let secret = polynomial.share(share_index(member)).ok()?.to_bytes();
@@ -76,66 +76,74 @@ impl Frost {
         (0..).zip(&self.polynomials).filter_map(share).collect()
     }
 
-    /// Takes a dealer's commitments, if the proofs show that it knows the secrets.
+    /// Stores a dealer's commitments, after verifying the dealer's proofs that it knows the committed secrets.
     pub(crate) fn take_commitments(
         &mut self,
         from: PeerIndex,
-        openings: Vec<FrostCommitment>,
+        entries: Vec<FrostCommitment>,
         seed: &Seed,
     ) -> Result<(), Cause> {
         if self.commitments.of(from).is_some() {
             return Ok(());
         }
-        let openings = one_each(self.validators, openings, |opening| opening.validator);
-        let openings = openings.ok_or(Cause::Validators("commitments"))?;
-        for opening in &openings {
-            check_length(opening.validator, self.threshold, &opening.commitment)?;
+        let entries = sort_if_one_per_validator(self.validators, entries, |entry| entry.validator);
+        let entries = entries.ok_or(Cause::Validators("commitments"))?;
+        for entry in &entries {
+            check_length(entry.validator, self.threshold, &entry.commitment)?;
         }
-        let points: Vec<_> = openings.iter().flat_map(|opening| &opening.commitment).copied().collect();
-        let mut points = decode_keys(&points, seed.draw("subgroup", from.0.into())).into_iter();
-        let read = |opening: &FrostCommitment| {
-            read_commitment(opening.validator, points.by_ref().take(self.threshold.into()))
-        };
-        let commitments = openings.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        let claims: Vec<_> = commitments.iter().zip(openings.iter().map(|opening| &opening.proof)).collect();
-        let are_proved = are_proved(share_index(from), &claims);
-        if let Some((opening, _)) = openings.iter().zip(are_proved).find(|(_, is_proved)| !is_proved) {
-            return Err(Cause::Proof(opening.validator));
+
+        // Decode the points of all validators together, so that their subgroup checks are batched.
+        let encoded: Vec<_> = entries.iter().flat_map(|entry| &entry.commitment).copied().collect();
+        let mut points = decode_keys(&encoded, seed.draw("subgroup", from.0.into())).into_iter();
+        let mut commitments = Vec::new();
+        for entry in &entries {
+            commitments.push(read_commitment(entry.validator, points.by_ref().take(self.threshold.into()))?);
         }
-        self.commitments.take(from, commitments);
+
+        // Without a proof of knowledge, a dealer could cancel the other dealers' commitments and choose the validator's key.
+        let proofs = entries.iter().map(|entry| &entry.proof);
+        let claims: Vec<_> = commitments.iter().zip(proofs).collect();
+        for (entry, is_proved) in entries.iter().zip(are_proved(share_index(from), &claims)) {
+            if !is_proved {
+                return Err(Cause::Proof(entry.validator));
+            }
+        }
+        self.commitments.insert_if_absent(from, commitments);
         Ok(())
     }
 
-    /// Takes a dealer's shares for us. [`compute`](Frost::compute) compares them with its commitments.
+    /// Stores the shares that a dealer has sent to us. [`compute`](Frost::compute) later checks them against the dealer's commitments.
     pub(crate) fn take_shares(&mut self, from: PeerIndex, shares: Vec<Share>) -> Result<(), Cause> {
-        let shares = one_each(self.validators, shares, |share| share.validator);
+        let shares = sort_if_one_per_validator(self.validators, shares, |share| share.validator);
         let shares = shares.ok_or(Cause::Validators("shares"))?;
-        let read =
+        let decode =
             |share: Share| SecretKey::from_bytes(&share.secret).map_err(|_| Cause::Share(share.validator));
-        self.shares.take(from, shares.into_iter().map(read).collect::<Result<_, _>>()?);
+        self.shares.insert_if_absent(from, shares.into_iter().map(decode).collect::<Result<_, _>>()?);
         Ok(())
     }
 
-    /// Takes the keys that a member announced.
+    /// Stores the public keys that a member announced in round 2.
     pub(crate) fn take_keys(&mut self, from: PeerIndex, keys: Vec<FrostKey>) -> Result<(), Cause> {
-        let keys = one_each(self.validators, keys, |key| key.validator).ok_or(Cause::Validators("keys"))?;
-        self.claims.take(from, keys);
+        let keys = sort_if_one_per_validator(self.validators, keys, |key| key.validator)
+            .ok_or(Cause::Validators("keys"))?;
+        self.claims.insert_if_absent(from, keys);
         Ok(())
     }
 
-    /// Computes all keys once all operators have dealt. Returns our announcement of them, once.
+    /// Computes the keys of all validators once every operator has dealt. Returns our round 2 announcement on that call, and `None`
+    /// otherwise.
     pub(crate) fn compute(&mut self) -> Result<Option<Announcement>, Failure> {
-        let is_dealt = self.missing_deals().is_empty();
-        if !self.computed.is_empty() || !is_dealt {
+        let have_all_dealt = self.missing_deals().is_empty();
+        if !self.computed.is_empty() || !have_all_dealt {
             return Ok(None);
         }
         for validator in 0..self.validators {
-            let keys = self.compute_one(validator)?;
+            let keys = self.compute_keys(validator)?;
             self.computed.push(keys);
         }
-        let own = |(validator, keys): (u32, &Keys)| keys.claim(validator, self.me);
-        let claims: Vec<FrostKey> = (0..).zip(&self.computed).map(own).collect();
-        self.claims.take(self.me, claims.clone());
+        let own_claim = |(validator, keys): (u32, &Keys)| keys.claim(validator, self.me);
+        let claims: Vec<FrostKey> = (0..).zip(&self.computed).map(own_claim).collect();
+        self.claims.insert_if_absent(self.me, claims.clone());
         Ok(Some(Announcement::FrostKeys(claims)))
     }
 
@@ -145,16 +153,17 @@ impl Frost {
             return Ok(false);
         }
         for (member, claims) in self.claims.iter() {
-            let differs = |(keys, claim): &(&Keys, &FrostKey)| keys.claim(claim.validator, member) != **claim;
-            if let Some((_, claim)) = self.computed.iter().zip(claims).find(differs) {
-                return Err(Failure::by(member, Cause::Keys(claim.validator)));
+            for (keys, claim) in self.computed.iter().zip(claims) {
+                if keys.claim(claim.validator, member) != *claim {
+                    return Err(Failure::by(member, Cause::Keys(claim.validator)));
+                }
             }
         }
         Ok(true)
     }
 
     /// The keys that we computed, in validators' order.
-    pub(crate) fn made(&self) -> &[Keys] {
+    pub(crate) fn generated_keys(&self) -> &[Keys] {
         &self.computed
     }
 
@@ -176,44 +185,59 @@ impl Frost {
         self.operators.iter().copied()
     }
 
-    fn compute_one(&self, validator: u32) -> Result<Keys, Failure> {
+    /// Computes one validator's public keys and our secret share, from all dealers' commitments and shares.
+    fn compute_keys(&self, validator: u32) -> Result<Keys, Failure> {
         let position = validator as usize;
-        let commitments: Vec<&Commitment> = self.commitments.iter().map(|(_, all)| &all[position]).collect();
+        let commitments: Vec<&Commitment> =
+            self.commitments.iter().map(|(_, commitments)| &commitments[position]).collect();
         let sum = Commitment::sum(&commitments);
-        let secret = SecretKey::sum(self.shares.iter().map(|(_, all)| &all[position]));
-        let me = share_index(self.me);
-        // Checking the sum is enough. Single dealers are checked only if it is wrong.
-        let is_right = matches!((&sum, &secret), (Ok(sum), Ok(secret)) if sum.confirms(me, secret));
-        if !is_right {
-            let dealers = self.commitments.iter().zip(self.shares.iter());
-            let culprits = dealers.filter(|((_, commitments), (_, shares))| {
-                !commitments[position].confirms(me, &shares[position])
-            });
-            let culprits: Vec<PeerIndex> = culprits.map(|((dealer, _), _)| dealer).collect();
+        let secret = SecretKey::sum(self.shares.iter().map(|(_, shares)| &shares[position]));
+        // Checking the summed share against the summed commitment is enough. Only a mismatch needs a check of each dealer.
+        let is_valid =
+            matches!((&sum, &secret), (Ok(sum), Ok(secret)) if sum.confirms(share_index(self.me), secret));
+        if !is_valid {
+            let culprits = self.dealers_with_wrong_share(position);
             if !culprits.is_empty() {
                 return Err(Failure { culprits, cause: Cause::Share(validator) });
             }
         }
-        let zero =
-            |member| move |_| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
+        let zero_share =
+            |member| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
         let sum = sum.map_err(Failure::without_culprit)?;
-        let secret = secret.map_err(zero(self.me))?;
-        let share = |member| sum.share_key(share_index(member)).map_err(zero(member));
-        let shares = self.operators().map(share).collect::<Result<_, _>>()?;
+        let secret = secret.map_err(|_| zero_share(self.me))?;
+        let mut shares = Vec::new();
+        for member in self.operators() {
+            shares.push(sum.share_key(share_index(member)).map_err(|_| zero_share(member))?);
+        }
         Ok(Keys { group: GroupPublicKey(sum.constant()), shares, secret })
+    }
+
+    /// Returns the dealers whose share for us does not match their commitment, for the validator at `position`.
+    fn dealers_with_wrong_share(&self, position: usize) -> Vec<PeerIndex> {
+        let mut culprits = Vec::new();
+        for ((dealer, commitments), (_, shares)) in self.commitments.iter().zip(self.shares.iter()) {
+            if !commitments[position].confirms(share_index(self.me), &shares[position]) {
+                culprits.push(dealer);
+            }
+        }
+        culprits
     }
 }
 
 impl Keys {
-    /// What a member has to announce for a validator.
+    /// Returns the public keys that an honest `member` announces for this validator in round 2.
     fn claim(&self, validator: u32, member: PeerIndex) -> FrostKey {
         let share = self.shares[usize::from(member.0)].to_bytes();
         FrostKey { validator, group: self.group.to_bytes(), share }
     }
 }
 
-/// The entries in validators' order, if there is exactly one for each validator.
-fn one_each<T>(validators: u32, mut entries: Vec<T>, validator: impl Fn(&T) -> u32) -> Option<Vec<T>> {
+/// Sorts the entries by validator. Returns `None` unless there is exactly one entry for each validator.
+fn sort_if_one_per_validator<T>(
+    validators: u32,
+    mut entries: Vec<T>,
+    validator: impl Fn(&T) -> u32,
+) -> Option<Vec<T>> {
     entries.sort_by_key(&validator);
     let has_each_once = entries.iter().map(validator).eq(0..validators);
     if has_each_once { Some(entries) } else { None }

@@ -1,4 +1,5 @@
-//! The handover from old key shares to new ones: both never sign in the same epoch (docs/decisions/0013).
+//! The handover from old key shares to new shares. The operators agree on a last epoch for the old shares, so that old and new shares never
+//! sign in the same epoch (docs/decisions/0013).
 //!
 //! ```text
 //!  each old operator   SignedUpTo        its current epoch, or a later one that its ledger has signed in ─► to all
@@ -13,22 +14,23 @@ use qbft::{PeerIndex, faults};
 use crate::per_operator::PerOperator;
 use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 
-/// Epochs between the ceremony and the end of the old shares: about an hour to start the nodes of the new lock.
+/// How many epochs the old shares may still sign after the ceremony. Operators thus have about an hour to start their nodes with the new
+/// lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
-/// How the operators agree on the last epoch of the old shares, and whether our ledger has promised it.
+/// The state of the agreement on the old shares' last epoch, including our ledger's promise not to sign after that epoch.
 #[derive(Debug, Default)]
 pub(crate) struct HandoverAgreement {
-    /// What each old operator reports, with the hash of [`session_of`] that it reports it for.
+    /// Each old operator's report: its last signed epoch, and the report's [`session_of`] hash.
     signed_up_to: PerOperator<(Epoch, Digest)>,
     is_asked: bool,
-    /// What our ledger answered.
+    /// The last signed epoch according to our own ledger.
     own: Option<Epoch>,
     is_promised: bool,
 }
 
 impl HandoverAgreement {
-    /// Asks our ledger how far it has signed, if this node has old shares that expire.
+    /// Asks our ledger for its last signed epoch, if this node has old shares that will expire.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
             self.is_asked = true;
@@ -36,14 +38,14 @@ impl HandoverAgreement {
         }
     }
 
-    /// Takes our ledger's answer.
-    pub(crate) fn answer(&mut self, epoch: Epoch) {
+    /// Stores the last signed epoch that our ledger has returned.
+    pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
         if self.is_asked {
             self.own.get_or_insert(epoch);
         }
     }
 
-    /// Our report to all operators, once.
+    /// Returns the announcement of our last signed epoch. Returns `None` until our ledger has answered, and after the first announcement.
     pub(crate) fn report(&mut self, plan: &Plan, session: Digest) -> Option<Announcement> {
         // A node reports its last signed epoch only once, or two peers could compute different handovers.
         if self.signed_up_to.of(plan.me()).is_some() {
@@ -51,11 +53,11 @@ impl HandoverAgreement {
         }
         let epoch = self.own?;
         let session = session_of(&session, plan.me());
-        self.signed_up_to.take(plan.me(), (epoch, session));
+        self.signed_up_to.insert_if_absent(plan.me(), (epoch, session));
         Some(Announcement::SignedUpTo { epoch, session })
     }
 
-    /// Takes a peer's report.
+    /// Stores a peer's report of its last signed epoch. Only holders of old shares may report.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -65,16 +67,16 @@ impl HandoverAgreement {
         if !plan.has_handover() || !plan.is_dealer(from) {
             return Err(Cause::OperatorIndex);
         }
-        self.signed_up_to.take(from, (epoch, session));
+        self.signed_up_to.insert_if_absent(from, (epoch, session));
         Ok(())
     }
 
-    /// Refuses reports of another ceremony or another operator.
+    /// Checks that each report was made for this ceremony, and by the operator that sent it.
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
-        let foreign =
-            self.signed_up_to.iter().find(|(peer, (_, reported))| *reported != session_of(&session, *peer));
-        if let Some((peer, _)) = foreign {
-            return Err(Failure::by(peer, Cause::Session));
+        for (peer, (_, reported_session)) in self.signed_up_to.iter() {
+            if *reported_session != session_of(&session, peer) {
+                return Err(Failure::by(peer, Cause::Session));
+            }
         }
         Ok(())
     }
@@ -84,11 +86,11 @@ impl HandoverAgreement {
         if plan.has_handover() { self.signed_up_to.missing(plan.dealers()) } else { Vec::new() }
     }
 
-    /// The last epoch of the old shares, once all reports are there. All operators compute the same from the same reports.
+    /// Returns the last epoch of the old shares, once all reports have arrived. All operators compute the same epoch.
     ///
-    /// It follows from the highest epoch that f + 1 or more operators say is reached. One of them is honest, so liars cannot
-    /// put the handover off to a far future. If liars report too little, the honest ledgers cannot promise, and no operator
-    /// gets shares.
+    /// The result is `NOTICE_EPOCHS` after the highest epoch that at least f + 1 operators have reached. At least one of these operators is
+    /// honest, so liars cannot postpone the handover. If liars make the epoch too low, the honest ledgers refuse to promise it, and the
+    /// ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
@@ -99,31 +101,30 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// The last epoch that our ledger still has to promise before we sign the new lock.
+    /// Returns the old shares' last epoch if our ledger has yet to promise it. This node must not sign the new lock before that promise.
     pub(crate) fn unpromised(&self, plan: &Plan) -> Option<Epoch> {
-        let is_open = !self.is_promised && plan.is_dealer(plan.me());
-        if !is_open {
+        if self.is_promised || !plan.is_dealer(plan.me()) {
             return None;
         }
         self.last_epoch(plan)
     }
 
-    /// Whether our ledger was asked to promise the handover, if the ceremony has come that far.
+    /// Whether the handover applies to our ledger: this node holds old shares, and their last epoch is agreed.
     pub(crate) fn is_bound(&self, plan: &Plan) -> bool {
         self.last_epoch(plan).is_some() && plan.is_dealer(plan.me())
     }
 
-    pub(crate) fn promised(&mut self) {
+    pub(crate) fn mark_promised(&mut self) {
         self.is_promised = true;
     }
 
-    /// The failure when our ledger has signed after the last epoch.
+    /// Returns the failure for a ledger that has already signed in epoch `signed`, after the agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Asks our ledger again if it has not answered.
+    /// Repeats the request for our ledger's last signed epoch after a restart, if the request is unanswered.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_asked && self.own.is_none() {
             out.push(Output::AskSignedUpTo);
@@ -131,8 +132,10 @@ impl HandoverAgreement {
     }
 }
 
-/// The ceremony's session, bound to the operator that reports. An endorsed announcement does not name its sender: without
-/// this, a liar could repeat one honest operator's report to some peers and another one's to others, each endorsed by all.
+/// Hashes the ceremony's session together with the reporting operator.
+///
+/// An endorsed announcement does not name its sender. Without this hash, a liar could replay one honest operator's report to some peers and
+/// a different report to other peers. The peers would then compute different last epochs.
 fn session_of(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

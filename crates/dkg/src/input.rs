@@ -7,10 +7,10 @@ use crate::{
     EncodedAnnouncement, EndorsedAnnouncement, PedersenMessage, RequestId, Share, SignatureSet, Topic,
 };
 
-/// An event. The same inputs in the same order lead to the same state.
+/// An event for the ceremony's state machine. The same inputs in the same order lead to the same state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A peer has connected, perhaps again. What was sent to it before may be lost.
+    /// A peer has connected or reconnected. Earlier messages to this peer may have been lost.
     Joined(PeerIndex),
     /// A peer has disconnected.
     Left(PeerIndex),
@@ -20,7 +20,7 @@ pub enum Input {
     Reached {
         /// The peer.
         peer: PeerIndex,
-        /// Its step, see [`Stage`](crate::Stage).
+        /// The number of the peer's [`Stage`](crate::Stage).
         step: u64,
     },
     /// This node's announcement, encoded: the response to [`Output::Encode`](crate::Output::Encode).
@@ -29,7 +29,7 @@ pub enum Input {
     Endorse {
         /// The peer.
         from: PeerIndex,
-        /// Its announcement.
+        /// The peer's announcement.
         announcement: EncodedAnnouncement,
         /// Identifies the request in the response.
         request_id: RequestId,
@@ -47,14 +47,14 @@ pub enum Input {
     Announced {
         /// The peer.
         from: PeerIndex,
-        /// Its announcement.
+        /// The peer's announcement.
         announcement: EndorsedAnnouncement,
     },
     /// A dealer's shares for this node.
     Shares {
         /// The dealer.
         from: PeerIndex,
-        /// One for each validator.
+        /// One share for each validator.
         shares: Vec<Share>,
     },
     /// A message of Pedersen's algorithm.
@@ -75,20 +75,20 @@ pub enum Input {
     Unreadable {
         /// The peer.
         from: PeerIndex,
-        /// What is wrong with it.
+        /// The decoding error.
         why: String,
     },
     /// A peer has ended the ceremony.
     GaveUp {
         /// The peer.
         peer: PeerIndex,
-        /// Its reason.
+        /// The reason that the peer gave.
         why: String,
     },
     /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo): the current epoch, or a later one in which the old shares
     /// have signed.
     SignedUpTo(Epoch),
-    /// The ledger has promised the handover of [`Output::PromiseHandover`](crate::Output::PromiseHandover), on disk.
+    /// The ledger has durably stored the promise that [`Output::PromiseHandover`](crate::Output::PromiseHandover) asked for.
     HandoverPromised,
     /// The ledger cannot promise the handover: old shares have signed in this later epoch.
     HandoverTooLate(Epoch),

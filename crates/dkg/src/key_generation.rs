@@ -1,4 +1,4 @@
-//! The two algorithms that make keys, behind one interface.
+//! A common interface for the two key generation algorithms, FROST and Pedersen.
 
 use qbft::PeerIndex;
 
@@ -8,7 +8,7 @@ use crate::keys::Keys;
 use crate::pedersen::Pedersen;
 use crate::{Announcement, Cause, Digest, Failure, Output, PedersenMessage, Plan, Seed, Share};
 
-/// How keys are made.
+/// The key generation algorithm of a ceremony, with its state.
 #[derive(Debug)]
 pub(crate) enum KeyGeneration {
     Frost(Frost),
@@ -16,17 +16,20 @@ pub(crate) enum KeyGeneration {
 }
 
 impl KeyGeneration {
-    /// New shares are always made with Pedersen's algorithm. New keys are made as the definition says, but with FROST among
-    /// Phalanx nodes: the other algorithm on the wire lets a few operators who work together choose the key and know it.
+    /// Selects the algorithm. Resharing always uses Pedersen. New keys use the algorithm that the definition names, except that a change
+    /// among only Phalanx nodes always uses FROST. With Pedersen as Charon speaks it, a few colluding operators can choose and learn a new
+    /// key.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
-        let is_wanted = plan.definition.dkg_algorithm == "pedersen" && !plan.is_phalanx_only();
-        if plan.is_reshare() || is_wanted {
+        let definition_needs_pedersen =
+            plan.definition.dkg_algorithm == "pedersen" && !plan.is_phalanx_only();
+        if plan.is_reshare() || definition_needs_pedersen {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
         } else {
             KeyGeneration::Frost(Frost::new(plan))
         }
     }
 
+    /// Sends this node's first messages of the key generation.
     pub(crate) fn begin(
         &mut self,
         plan: &Plan,
@@ -46,7 +49,7 @@ impl KeyGeneration {
         Ok(())
     }
 
-    /// Goes as far as possible. Returns whether all operators have all keys.
+    /// Advances the key generation as far as the received messages allow. Returns whether all operators have all keys.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -98,8 +101,8 @@ impl KeyGeneration {
         pedersen.take(plan, from, message)
     }
 
-    /// Sends again what a peer may have missed, except for announcements.
-    pub(crate) fn repeat(&self, to: PeerIndex, out: &mut Vec<Output>) {
+    /// Resends the key generation messages that a reconnected peer may have missed. Announcements are resent elsewhere.
+    pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         match self {
             KeyGeneration::Frost(frost) => {
                 let shares = frost.shares_for(to);
@@ -107,11 +110,11 @@ impl KeyGeneration {
                     out.push(Output::Shares { to, shares });
                 }
             }
-            KeyGeneration::Pedersen(pedersen) => pedersen.repeat(to, out),
+            KeyGeneration::Pedersen(pedersen) => pedersen.resend(to, out),
         }
     }
 
-    /// The hash of all operators' keys for this ceremony, once all are known; FROST has none.
+    /// Returns the hash of all operators' ephemeral keys, once they are all known. Returns `None` for FROST, which has no such keys.
     pub(crate) fn session(&self) -> Option<Digest> {
         match self {
             KeyGeneration::Frost(_) => None,
@@ -127,11 +130,11 @@ impl KeyGeneration {
         }
     }
 
-    /// The keys of all validators, in their order; none when we leave the cluster.
-    pub(crate) fn made(&self) -> &[Keys] {
+    /// Returns the generated keys in the validators' order. The list is empty if this node is leaving the cluster.
+    pub(crate) fn generated_keys(&self) -> &[Keys] {
         match self {
-            KeyGeneration::Frost(frost) => frost.made(),
-            KeyGeneration::Pedersen(pedersen) => pedersen.made(),
+            KeyGeneration::Frost(frost) => frost.generated_keys(),
+            KeyGeneration::Pedersen(pedersen) => pedersen.generated_keys(),
         }
     }
 }

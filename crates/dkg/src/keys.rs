@@ -4,11 +4,11 @@ use bls::{GroupPublicKey, SecretKey, SharePublicKey};
 use cluster::GroupKey;
 use eth::PublicKeyBytes;
 
-/// The keys of one validator, as one member has them.
+/// One validator's public key, the public keys of all its shares, and this node's secret share.
 #[derive(Clone, Debug)]
 pub(crate) struct Keys {
     pub(crate) group: GroupPublicKey,
-    /// By share number minus one.
+    /// The public keys of all shares, indexed by share number minus one.
     pub(crate) shares: Vec<SharePublicKey>,
     /// Our own share.
     pub(crate) secret: SecretKey,

@@ -1,5 +1,5 @@
-//! The key ceremony: operators who do not trust each other make keys for validators, and no machine ever holds a whole key.
-//! Later ceremonies replace the shares, also for other operators.
+//! The key ceremony, a distributed key generation (DKG). Operators who do not trust each other create validator keys, and no machine ever
+//! holds a whole key. A later ceremony can reshare the keys to the same or to different operators.
 //!
 //! ```text
 //!  all peers connected ─► keys: FROST ─► deposits ─► registrations ─► lock hash ─► node signatures ─► Store
@@ -8,9 +8,8 @@
 //!                          └── announcements: accepted with the signatures of all       a complete, verified lock
 //! ```
 //!
-//! A running cluster gets more validators in the same way. New shares of existing keys are made with Pedersen's algorithm from
-//! the old ones. Deposits and registrations stay as they are, and old and new shares never sign in the same epoch
-//! (`handover.rs`).
+//! The same ceremony adds validators to a running cluster. Resharing uses Pedersen's algorithm, and keeps the deposits and registrations.
+//! Each node's *ledger*, its slashing protection database, ensures that old and new shares never sign in the same epoch (`handover.rs`).
 //!
 //! [`Ceremony::step`] takes an [`Input`] and returns [`Output`]s. All randomness comes from a seed, so the same inputs lead to
 //! the same state. A node writes its inputs to a journal and resumes from it after a crash.

@@ -17,7 +17,7 @@ pub use pedersen::{
 /// The hash that operators sign to endorse an announcement. It binds the ceremony, the topic and the encoded content.
 pub type Digest = [u8; 32];
 
-/// The announcement of an operator that leaves the cluster, in place of its node signature (docs/protocol/wire.md 6.7).
+/// The placeholder that a leaving operator announces instead of its signature of the lock (docs/protocol/wire.md 6.7).
 pub const LEAVING: [u8; 4] = [0xde, 0xad, 0xbe, 0xef];
 
 /// The topic of an announcement. Each operator makes one announcement of each topic.
@@ -29,30 +29,29 @@ pub enum Topic {
     FrostKeys,
     /// The node's signature of the lock.
     NodeSignature,
-    /// Pedersen: the key for the ceremony.
+    /// Pedersen: the operator's ephemeral key.
     PedersenKeys,
     /// The last epoch in which old shares may have signed. Charon does not know this topic and is never asked to endorse it.
     SignedUpTo,
 }
 
-/// A message that an operator sends to all others alike.
+/// A message that an operator broadcasts. Every peer must receive the same content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Announcement {
-    /// The commitments to its secret polynomials, one for each validator.
+    /// The commitments to the operator's secret polynomials, one for each validator.
     FrostCommitments(Vec<FrostCommitment>),
-    /// The keys that it computed, for each validator.
+    /// The public keys that the operator computed for each validator.
     FrostKeys(Vec<FrostKey>),
-    /// Its node's signature of the lock hash: 65 bytes, `R ‖ S ‖ V`. An operator that leaves the cluster sends [`LEAVING`]
-    /// instead.
+    /// The node's signature of the lock hash: 65 bytes, `R ‖ S ‖ V`. An operator that leaves the cluster sends [`LEAVING`] instead.
     NodeSignature(Vec<u8>),
-    /// Its key for the ceremony.
+    /// The operator's ephemeral key for Pedersen's algorithm.
     PedersenKeys(PedersenKeys),
-    /// The last epoch in which its old shares may have signed.
+    /// The last epoch in which the operator's old shares may have signed.
     SignedUpTo {
         /// The epoch.
         epoch: Epoch,
-        /// A hash of all operators' keys for this ceremony and of the operator that reports, so that neither another
-        /// operator's report nor one of an earlier attempt counts.
+        /// A hash of all operators' ephemeral keys and of the reporting operator. The hash prevents the replay of a report from another
+        /// operator or an earlier attempt.
         session: Digest,
     },
 }
@@ -70,10 +69,10 @@ impl Announcement {
     }
 }
 
-/// A dealer's commitment for one validator, with the proof that it knows the secret.
+/// A dealer's commitment for one validator, with a proof that the dealer knows the committed secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrostCommitment {
-    /// The validator's position among the new ones, from 0.
+    /// The validator's position among the new validators, from 0.
     pub validator: u32,
     /// The proof of knowledge for the first point.
     pub proof: Proof,
@@ -84,7 +83,7 @@ pub struct FrostCommitment {
 /// The keys of one validator, as a member computed them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrostKey {
-    /// The validator's position among the new ones, from 0.
+    /// The validator's position among the new validators, from 0.
     pub validator: u32,
     /// The validator's public key.
     pub group: [u8; 48],
@@ -97,9 +96,9 @@ pub struct FrostKey {
 pub struct EncodedAnnouncement {
     /// The content.
     pub content: Announcement,
-    /// The hash that operators sign to endorse it.
+    /// The hash that operators sign to endorse the announcement.
     pub digest: Digest,
-    /// The encoding. This crate only passes it on.
+    /// The announcement's bytes on the wire, which this crate does not interpret.
     pub wire: Arc<[u8]>,
 }
 
@@ -115,7 +114,7 @@ pub struct EndorsedAnnouncement {
 /// A dealer's share for one member and one validator. `Debug` does not print the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Share {
-    /// The validator's position among the new ones, from 0.
+    /// The validator's position among the new validators, from 0.
     pub validator: u32,
     /// The value of the dealer's polynomial at the member's share number, big-endian.
     pub secret: Zeroizing<[u8; 32]>,
@@ -127,10 +126,10 @@ impl fmt::Debug for Share {
     }
 }
 
-/// What all shares sign in a ceremony.
+/// The kinds of message that the key shares sign during a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignedObject {
-    /// The deposits with the amount at this position, amounts ascending.
+    /// The deposits of one amount. The number is the amount's index in the ascending list of amounts.
     Deposits(u8),
     /// Registrations with builders.
     Registrations,

@@ -15,8 +15,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
-/// Something to be done. Messages for a peer that is not connected may be dropped: the ceremony repeats them when it
-/// reconnects.
+/// An action for the ceremony's caller. The caller may drop messages for a disconnected peer, because the ceremony resends them when the
+/// peer reconnects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Report to all peers that this node has reached this step.
@@ -44,15 +44,15 @@ pub enum Output {
         /// The announcement.
         announcement: Arc<EndorsedAnnouncement>,
     },
-    /// Send a member its shares. They are secret and for this peer alone.
+    /// Send a member its secret shares. No other peer may see these shares.
     Shares {
         /// The member.
         to: PeerIndex,
-        /// One for each validator.
+        /// One share for each validator.
         shares: Vec<Share>,
     },
-    /// Send a message of Pedersen's algorithm, exactly as often as this output comes: Charon mistakes a repeated message for a
-    /// new one.
+    /// Send a message of Pedersen's algorithm. The caller must not retry the message, because Charon mistakes a duplicate for a new
+    /// message.
     Pedersen {
         /// The peer.
         to: PeerIndex,
@@ -66,13 +66,13 @@ pub enum Output {
         /// The signatures.
         set: Arc<SignatureSet>,
     },
-    /// Request from the ledger of the old shares how far it has signed, and respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
+    /// Ask the old shares' ledger for its last signed epoch, and respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     AskSignedUpTo,
     /// Have the ledger of the old shares promise to sign nothing after this epoch. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the promise is on disk, or with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the ledger has signed later already.
     PromiseHandover(Epoch),
-    /// Have the ledger withdraw the promise: there will be no new shares.
+    /// Withdraw the ledger's promise to stop signing, because the ceremony has failed and there will be no new shares.
     WithdrawHandover,
     /// Write the result to disk, completely or not at all, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
@@ -89,7 +89,7 @@ pub struct CeremonyResult {
     pub lock: Lock,
     /// The node's share of each validator, in the lock's order.
     pub shares: Vec<SecretKey>,
-    /// The last epoch of the old shares that these replace. If these replace old shares and it is `None`, all nodes have to
-    /// be stopped for two epochs first.
+    /// The last epoch in which the replaced shares may sign. If a resharing has no such epoch, all nodes must be stopped for two epochs
+    /// before the new shares are used.
     pub last_old_epoch: Option<Epoch>,
 }

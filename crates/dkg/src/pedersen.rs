@@ -6,8 +6,8 @@
 //!  advance()        validator by validator: instance.rs ─► all operators announce their share's public key ─► the next one
 //! ```
 //!
-//! A new key is the sum of all dealers' polynomials. For new shares of an existing key, each dealer distributes its old share,
-//! and the new polynomial is interpolated from theirs. Its value at 0 is the key, as before.
+//! A new key is the sum of all dealers' polynomials. To reshare an existing key, each dealer distributes its old share, and the new
+//! polynomial is interpolated from the dealers' polynomials. The new polynomial's value at 0 is still the validator's key.
 
 mod ecies;
 mod instance;
@@ -28,24 +28,26 @@ use crate::{Announcement, Cause, Digest, Failure, Output, PedersenKeys, Pedersen
 use instance::Instance;
 use received::CeremonyKeys;
 
-/// Validators that are worked on at the same time. Charon works on one after the other.
+/// How many validators Phalanx nodes process at the same time. Charon processes one validator at a time.
 const SIDE_BY_SIDE: usize = 64;
 
 /// The key generation of one node.
 #[derive(Debug)]
 pub(crate) struct Pedersen {
+    /// How many validators are processed at the same time.
     batch: usize,
+    /// Our ephemeral secret key.
     own: Option<SecretKey>,
     keys: PerOperator<PublicKey>,
-    /// Known once all operators have announced their keys.
+    /// The ephemeral keys of the ceremony, once all operators have announced their public keys.
     ceremony_keys: Option<CeremonyKeys>,
     sessions: BTreeMap<Digest, usize>,
     instances: Vec<Instance>,
-    /// The instances at work. Those before them are complete.
+    /// The range of `instances` in progress. All earlier instances are complete.
     current: Range<usize>,
-    /// The instances before those: a peer may still work on them.
+    /// The batch of instances before `current`, on which a slower peer may still be working.
     previous: Range<usize>,
-    /// Messages from peers that knew all keys before us: at most two for each validator that they may work on.
+    /// Messages that arrived before we knew all ephemeral keys. Each peer may send at most two per validator of the first batch.
     early: Vec<(PeerIndex, PedersenMessage)>,
     share_keys: BTreeMap<PeerIndex, ShareKeys>,
     made: Vec<Keys>,
@@ -55,7 +57,7 @@ pub(crate) struct Pedersen {
 #[derive(Debug, Default)]
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
-    /// How often it has announced that it gets no share.
+    /// How many times the peer has announced that it receives no share.
     none: usize,
 }
 
@@ -76,19 +78,19 @@ impl Pedersen {
         }
     }
 
-    /// Draws our key for the ceremony and returns its announcement.
+    /// Generates our ephemeral key, and returns the announcement of its public key.
     pub(crate) fn announce_key(&mut self, plan: &Plan, seed: &Seed) -> Result<Announcement, bls::Error> {
         let own = SecretKey::random(&mut seed.stream("pedersen key", 0))?;
         let key = own.public_key();
         self.own = Some(own);
-        self.keys.take(plan.me(), key);
+        self.keys.insert_if_absent(plan.me(), key);
         Ok(Announcement::PedersenKeys(PedersenKeys {
             key: key.to_bytes(),
             shares: old_shares(plan, plan.me()),
         }))
     }
 
-    /// Takes a peer's key for the ceremony.
+    /// Stores a peer's ephemeral key, after checking that the peer's old public key shares match the lock.
     pub(crate) fn take_keys(
         &mut self,
         plan: &Plan,
@@ -100,11 +102,11 @@ impl Pedersen {
         if keys.shares != old_shares(plan, from) {
             return Err(Cause::OldShares);
         }
-        self.keys.take(from, key);
+        self.keys.insert_if_absent(from, key);
         Ok(())
     }
 
-    /// Takes a peer's message for a validator.
+    /// Passes a peer's message to the instance of its validator. Queues the message if the ephemeral keys are not all known yet.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -119,24 +121,30 @@ impl Pedersen {
             return Err(Cause::OperatorIndex);
         }
         let Some(ceremony_keys) = &self.ceremony_keys else {
-            let mut known = self.early.iter().filter(|(peer, _)| *peer == from);
-            if known.clone().any(|(_, known)| *known == message) {
-                return Ok(());
-            }
-            // It must not be dropped silently: the journal does not record a repeated message, so it would be missing after a
-            // restart.
-            if known.nth(2 * self.batch - 1).is_some() {
-                return Err(Cause::OperatorIndex);
-            }
-            self.early.push((from, message));
-            return Ok(());
+            return self.queue_early_message(from, message);
         };
-        let instance =
-            message.session().and_then(|session| self.sessions.get(session)).ok_or(Cause::Session)?;
-        self.instances[*instance].take(plan, ceremony_keys, from, message)
+        let session = message.session().ok_or(Cause::Session)?;
+        let position = *self.sessions.get(session).ok_or(Cause::Session)?;
+        self.instances[position].take(plan, ceremony_keys, from, message)
     }
 
-    /// Goes as far as possible. Returns whether all operators have all keys.
+    /// Keeps a message until all ephemeral keys are known. Ignores a duplicate, and fails if the peer has sent too many messages.
+    fn queue_early_message(&mut self, from: PeerIndex, message: PedersenMessage) -> Result<(), Cause> {
+        let is_duplicate = self.early.iter().any(|(peer, queued)| *peer == from && *queued == message);
+        if is_duplicate {
+            return Ok(());
+        }
+        // Fail instead of dropping an excess message. The journal does not record a resent message, so a dropped message would be missing
+        // after a restart.
+        let queued_count = self.early.iter().filter(|(peer, _)| *peer == from).count();
+        if queued_count >= 2 * self.batch {
+            return Err(Cause::OperatorIndex);
+        }
+        self.early.push((from, message));
+        Ok(())
+    }
+
+    /// Advances batch by batch, as far as the received messages allow. Returns whether all operators have all keys.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -157,9 +165,11 @@ impl Pedersen {
             if self.current.end == self.instances.len() {
                 break;
             }
+            // Every peer has completed the current batch, so the messages of the previous batch need never be resent.
             self.instances[self.previous.clone()].iter_mut().for_each(Instance::forget);
-            let next = self.current.end..self.instances.len().min(self.current.end + self.batch);
-            self.previous = std::mem::replace(&mut self.current, next);
+            let next_end = self.instances.len().min(self.current.end + self.batch);
+            self.previous = self.current.clone();
+            self.current = self.previous.end..next_end;
             for instance in &mut self.instances[self.current.clone()] {
                 instance.begin(plan, ceremony_keys, seed, out).map_err(Failure::without_culprit)?;
             }
@@ -170,24 +180,28 @@ impl Pedersen {
         Ok(true)
     }
 
-    /// The keys of all validators, in their order; none before all are complete, or if we leave the cluster.
-    pub(crate) fn made(&self) -> &[Keys] {
+    /// Returns the generated keys in the validators' order. The list is empty until all validators are complete, or if this node is
+    /// leaving.
+    pub(crate) fn generated_keys(&self) -> &[Keys] {
         &self.made
     }
 
-    /// Sends again what a peer may have missed, and no more: Charon mistakes a repeated message for a new one.
-    pub(crate) fn repeat(&self, to: PeerIndex, out: &mut Vec<Output>) {
+    /// Resends the messages that a reconnected peer may have missed. Resends as few as possible, because Charon mistakes a duplicate for a
+    /// new message.
+    pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
-        if !current.iter().any(|instance| instance.has_received(to)) {
-            let last =
-                self.instances[self.previous.clone()].iter().filter_map(|instance| instance.sent().last());
-            out.extend(last.map(send));
+        let has_begun_current_batch = current.iter().any(|instance| instance.has_received(to));
+        if !has_begun_current_batch {
+            // The peer may still be waiting for our last message of each instance in the previous batch.
+            for instance in &self.instances[self.previous.clone()] {
+                out.extend(instance.sent().last().map(send));
+            }
         }
         out.extend(current.iter().flat_map(Instance::sent).map(send));
     }
 
-    /// The first validator's session, once all keys for the ceremony are known. It is a hash of these keys.
+    /// Returns the first validator's session hash, which covers all ephemeral keys. Returns `None` until these keys are all known.
     pub(crate) fn session(&self) -> Option<Digest> {
         self.instances.first().map(Instance::session)
     }
@@ -200,15 +214,17 @@ impl Pedersen {
         self.awaited(plan).unwrap_or_default()
     }
 
-    /// Creates the instances once all keys for the ceremony are known.
+    /// Creates one instance per validator, and processes the queued messages. Returns false if an ephemeral key is still missing.
     fn begin_instances(&mut self, plan: &Plan) -> Result<bool, Failure> {
         if !self.keys.missing(plan.participants()).is_empty() {
             return Ok(false);
         }
         let keys: BTreeMap<PeerIndex, PublicKey> = self.keys.iter().map(|(peer, key)| (peer, *key)).collect();
         for (peer, key) in &keys {
-            // It is unknown which of the two has copied the key.
-            if let Some((other, _)) = keys.iter().find(|(other, same)| *other < peer && *same == key) {
+            // Blame neither operator, because either one may have copied the other's key.
+            if let Some((other, _)) =
+                keys.iter().find(|(other, other_key)| *other < peer && *other_key == key)
+            {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::SameKey(*other, *peer) });
             }
         }
@@ -225,39 +241,60 @@ impl Pedersen {
         Ok(true)
     }
 
-    /// The operators that the current instances wait for: first for their messages, then for their share keys.
+    /// Returns the operators that the current batch is waiting for. The batch waits first for their protocol messages, and then for their
+    /// public key shares.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
-        let current = || self.current.clone().zip(&self.instances[self.current.clone()]);
-        if let Some((_, instance)) = current().find(|(_, instance)| !instance.is_settled()) {
+        if let Some(instance) =
+            self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
+        {
             return Ok(instance.missing(plan));
         }
-        let nothing = ShareKeys::default();
-        let mut silent = Vec::new();
+        let no_keys = ShareKeys::default();
+        let mut missing = Vec::new();
         for peer in plan.others() {
-            let told = self.share_keys.get(&peer).unwrap_or(&nothing);
-            let has_told =
-                |(position, instance): (usize, &Instance)| match (instance.keys(), plan.share_of(peer)) {
-                    (Some(keys), Some(share)) => {
-                        told.keys.contains(&keys.shares[usize::from(share.number()) - 1].to_bytes())
-                    }
-                    (None, Some(_)) => told.keys.len() > position,
-                    // Phalanx nodes do not wait for an operator that leaves. Charon nodes do, and would mistake the next deals
-                    // for these messages.
-                    (_, None) => told.none > position || plan.is_phalanx_only(),
-                };
-            if current().all(has_told) {
+            let announced = self.share_keys.get(&peer).unwrap_or(&no_keys);
+            if self
+                .current
+                .clone()
+                .all(|position| self.has_announced_share_key(plan, peer, announced, position))
+            {
                 continue;
             }
-            if told.keys.len() >= self.current.end && plan.share_of(peer).is_some() {
+            // The peer has announced enough keys, but they are not the keys that we computed.
+            if announced.keys.len() >= self.current.end && plan.share_of(peer).is_some() {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::ShareKeys(peer) });
             }
-            silent.push(peer);
+            missing.push(peer);
         }
-        Ok(silent)
+        Ok(missing)
+    }
+
+    /// Whether `peer` has announced the expected public key share for the validator at `position`.
+    fn has_announced_share_key(
+        &self,
+        plan: &Plan,
+        peer: PeerIndex,
+        announced: &ShareKeys,
+        position: usize,
+    ) -> bool {
+        let Some(share) = plan.share_of(peer) else {
+            // The peer is leaving, and announces that it has no share. Phalanx nodes do not wait for that message. With Charon, this node
+            // must wait, or Charon would mistake our next deals for that message.
+            return announced.none > position || plan.is_phalanx_only();
+        };
+        match self.instances[position].keys() {
+            Some(keys) => {
+                let expected = keys.shares[usize::from(share.number()) - 1];
+                announced.keys.contains(&expected.to_bytes())
+            }
+            // This node is leaving and computes no keys, so it can only count the peer's announcements.
+            None => announced.keys.len() > position,
+        }
     }
 }
 
 impl ShareKeys {
+    /// Records an announced public key share. Keeps at most one key per validator, so that a peer cannot exhaust our memory.
     fn take(&mut self, key: Option<[u8; 48]>, validators: usize) {
         match key {
             Some(key) if self.keys.len() < validators => {
@@ -269,7 +306,7 @@ impl ShareKeys {
     }
 }
 
-/// The public keys of an operator's old shares, which it announces before it distributes them.
+/// Returns the public keys of an operator's old shares, which the operator announces before a resharing.
 fn old_shares(plan: &Plan, peer: PeerIndex) -> Vec<[u8; 48]> {
     let shares = (0..plan.validators()).filter_map(|validator| plan.old_share(peer, validator));
     shares.map(|share| share.to_bytes()).collect()

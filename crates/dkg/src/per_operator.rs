@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use qbft::PeerIndex;
 
-/// Items by operator. The first one of each counts.
+/// A map with at most one item per operator. Only an operator's first item is kept.
 #[derive(Clone, Debug)]
 pub(crate) struct PerOperator<T>(BTreeMap<PeerIndex, T>);
 
@@ -16,8 +16,8 @@ impl<T> Default for PerOperator<T> {
 
 impl<T> PerOperator<T> {
     /// Stores the operator's item, unless there is one already.
-    pub(crate) fn take(&mut self, from: PeerIndex, what: T) {
-        self.0.entry(from).or_insert(what);
+    pub(crate) fn insert_if_absent(&mut self, from: PeerIndex, item: T) {
+        self.0.entry(from).or_insert(item);
     }
 
     pub(crate) fn of(&self, peer: PeerIndex) -> Option<&T> {
@@ -30,7 +30,7 @@ impl<T> PerOperator<T> {
 
     /// All items, by ascending operator.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PeerIndex, &T)> {
-        self.0.iter().map(|(peer, what)| (*peer, what))
+        self.0.iter().map(|(peer, item)| (*peer, item))
     }
 
     /// The expected operators whose item is missing.

@@ -1,4 +1,4 @@
-//! What a ceremony makes, as one operator's node knows it.
+//! The plan of a ceremony: its participants and its purpose, as seen by one operator's node.
 
 mod change;
 
@@ -14,10 +14,10 @@ use crate::keys::Keys;
 
 pub use change::{Change, ChangeError, Compatibility, RunningCluster};
 
-/// A ceremony: who takes part, and what it makes.
+/// Describes who takes part in a ceremony, and what the ceremony produces.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The definition that the operators have agreed on. For a running cluster, it is the current one.
+    /// The cluster definition that the operators have agreed on. For a running cluster, this is the definition before the change.
     pub definition: Definition,
     /// The chain for which deposits and registrations are signed.
     pub network: Network,
@@ -25,7 +25,7 @@ pub struct Plan {
     pub key: NodeKey,
     me: PeerIndex,
     nodes: BTreeMap<PeerIndex, Operator>,
-    /// The operators that hold a share in the end, by share number minus one.
+    /// The operators that hold a share after the ceremony, indexed by share number minus one.
     members: Vec<PeerIndex>,
     threshold: u8,
     purpose: Purpose,
@@ -48,9 +48,9 @@ pub(crate) struct OldCluster {
     pub(crate) lock: Lock,
     /// The lock's keys, decoded.
     pub(crate) keys: Vec<ValidatorKeys>,
-    /// This node's shares; none if it joins.
+    /// This node's old key shares. The list is empty if the node is joining.
     pub(crate) shares: Vec<SecretKey>,
-    /// How many shares make a signature now.
+    /// The signing threshold before the change.
     pub(crate) threshold: u8,
     /// The definition of the new lock.
     pub(crate) new_definition: Definition,
@@ -60,10 +60,10 @@ pub(crate) struct OldCluster {
 }
 
 impl Plan {
-    /// A ceremony for this definition. The caller has checked its hashes and signatures, or trusts them.
+    /// Plans the ceremony that creates a new cluster. The caller must have verified the definition's hashes and signatures, or trust them.
     ///
     /// # Errors
-    /// The definition is not possible, or the key is not one of its operators'.
+    /// The definition is invalid, or `key` does not belong to one of its operators.
     pub fn new(definition: Definition, network: Network, key: NodeKey) -> Result<Plan, Error> {
         let threshold = definition.signing_threshold()?;
         let nodes = nodes(&definition)?;
@@ -73,8 +73,10 @@ impl Plan {
         Ok(Plan { definition, network, key, me, nodes, members, threshold, purpose: Purpose::NewCluster })
     }
 
-    /// This node's position among the operators of the definition. An operator that joins comes after them, or takes the
-    /// position of the one it replaces. On the wire its number is one more, whatever its share number in the new lock.
+    /// Returns this node's position among the operators of the current definition.
+    ///
+    /// A joining operator comes after the existing operators, or takes the position of the operator that it replaces. The node's number on
+    /// the wire is its position plus one, which may differ from its share number in the new lock.
     pub fn me(&self) -> PeerIndex {
         self.me
     }
@@ -84,7 +86,7 @@ impl Plan {
         self.nodes.len() as u8
     }
 
-    /// The operators that take part, ascending. Numbers of operators that do not are left out.
+    /// Returns the operators that take part, in ascending order. The numbers have gaps where an operator is absent.
     pub fn participants(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.nodes.keys().copied()
     }
@@ -99,7 +101,7 @@ impl Plan {
         self.nodes.get(&peer).map(|operator| &operator.public_key)
     }
 
-    /// How many shares make a signature in the new cluster.
+    /// Returns the signing threshold of the new cluster.
     pub fn threshold(&self) -> u8 {
         self.threshold
     }
@@ -114,7 +116,7 @@ impl Plan {
         count as u32
     }
 
-    /// Binds announcements to this ceremony on the wire (docs/protocol/wire.md 6.3).
+    /// Returns the hash that binds announcements to this ceremony on the wire (docs/protocol/wire.md 6.3).
     pub fn session(&self) -> Root {
         match &self.purpose {
             Purpose::Reshare(old) => old.lock.lock_hash,
@@ -122,7 +124,7 @@ impl Plan {
         }
     }
 
-    /// Identifies this ceremony on this node.
+    /// Returns a hash that distinguishes this ceremony from the node's other ceremonies.
     pub fn id(&self) -> Root {
         let parts = [self.session().0, self.new_definition().definition_hash.0].concat();
         Root(hash_bytes(&parts))
@@ -133,7 +135,8 @@ impl Plan {
         self.old().is_some()
     }
 
-    /// Whether the ledgers agree on a handover to the new shares. Without one, all nodes have to be stopped for two epochs.
+    /// Whether the operators agree on a last epoch for the old shares. Without this handover, all nodes must be stopped for two epochs
+    /// before they use the new shares.
     pub fn has_handover(&self) -> bool {
         self.is_reshare() && self.is_phalanx_only()
     }
@@ -190,13 +193,13 @@ impl Plan {
         &self.members
     }
 
-    /// The share number of an operator in the new cluster; none if it leaves.
+    /// Returns an operator's share number in the new cluster, or `None` if the operator is leaving.
     pub(crate) fn share_of(&self, peer: PeerIndex) -> Option<ShareIndex> {
         let position = self.members.iter().position(|member| *member == peer)?;
         ShareIndex::new(position as u8 + 1)
     }
 
-    /// The operators that deal. For new shares of existing keys, these are the holders of old shares.
+    /// Returns the operators that distribute shares. In a resharing, only the holders of old shares do so.
     pub(crate) fn dealers(&self) -> Vec<PeerIndex> {
         self.participants().filter(|peer| self.is_dealer(*peer)).collect()
     }
@@ -206,7 +209,7 @@ impl Plan {
         self.nodes.contains_key(&peer) && !is_joining
     }
 
-    /// The keys that this node has already and keeps.
+    /// Returns the existing keys, if the ceremony only adds validators. Otherwise returns an empty list.
     pub(crate) fn kept_keys(&self) -> Vec<Keys> {
         let Purpose::MoreValidators(old) = &self.purpose else { return Vec::new() };
         let keep = |(keys, secret): (&ValidatorKeys, &SecretKey)| Keys {

@@ -1,4 +1,4 @@
-//! The randomness of a ceremony. It comes from one seed, so a node that restarts sends the same messages again.
+//! The randomness of a ceremony. All randomness derives from one seed, so a restarted node sends the same messages again.
 
 use std::fmt;
 
@@ -17,13 +17,15 @@ impl Seed {
         Seed(Zeroizing::new(bytes))
     }
 
-    /// The bytes, for a protected file.
+    /// Returns the secret bytes, which the caller must store only in a protected file.
     pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
         self.0.clone()
     }
 
-    /// An endless random stream for one purpose and one validator: SHA-256 of the seed, both, and a counter. Journals of
-    /// running ceremonies rely on it, so the label and the purposes never change.
+    /// Returns an endless random stream for one purpose and one validator. Each block is the SHA-256 hash of a label, the seed, the
+    /// purpose, the validator and a counter.
+    ///
+    /// The label and the purposes must never change, because the journals of running ceremonies depend on them.
     pub(crate) fn stream(&self, purpose: &'static str, validator: u32) -> impl FnMut(&mut [u8]) + use<> {
         let seed = self.0.clone();
         let mut counter = 0u64;

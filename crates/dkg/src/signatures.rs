@@ -1,4 +1,5 @@
-//! What the new shares sign. All operators' signatures are needed, so the lock proves that each has its shares.
+//! Collects and combines the partial signatures of a ceremony. Every operator must sign, so the finished lock proves that every operator
+//! has its shares.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,9 +21,9 @@ use crate::{Cause, Failure, Output, Plan, SignatureSet, SignedObject};
 #[derive(Debug, Default)]
 pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,
-    /// The sets that are decoded already, in validators' order.
+    /// The signature sets that are already decoded, each in the validators' order.
     read: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
-    /// The roots that we signed, hashed to the curve, in validators' order. Hashing again would cost as much as signing.
+    /// The roots that we signed, hashed to the curve, in the validators' order. They are cached because hashing costs as much as signing.
     hashed: BTreeMap<SignedObject, Vec<HashedMessage>>,
 }
 
@@ -36,39 +37,41 @@ impl Signatures {
         out: &mut Vec<Output>,
     ) {
         let Some(share) = plan.share_of(plan.me()) else { return };
-        let (hashed, own) = sign(keys, roots);
-        let signed = keys.iter().zip(&own);
-        let mut signatures: Vec<_> =
-            signed.map(|(keys, signature)| (keys.group_key(), signature.to_bytes())).collect();
+        let (hashed, own_signatures) = hash_and_sign(keys, roots);
+        let mut signatures = Vec::new();
+        let mut own_partials = Vec::new();
+        for (keys, signature) in keys.iter().zip(own_signatures) {
+            signatures.push((keys.group_key(), signature.to_bytes()));
+            own_partials.push(PartialSignature::new(share, signature));
+        }
         signatures.sort_unstable_by_key(|(key, _)| *key);
-        let own = own.into_iter().map(|signature| PartialSignature::new(share, signature));
-        self.read.insert((object, plan.me()), own.collect());
+        self.read.insert((object, plan.me()), own_partials);
         self.hashed.insert(object, hashed);
         let set = Arc::new(SignatureSet { object, signatures });
         out.extend(plan.others().map(|to| Output::Signatures { to, set: Arc::clone(&set) }));
-        self.sets.entry(object).or_default().take(plan.me(), set);
+        self.sets.entry(object).or_default().insert_if_absent(plan.me(), set);
     }
 
-    /// Takes a peer's signatures. Those of our quorum are decoded at once if we have signed already: there is time while others
-    /// are missing.
+    /// Stores a peer's signatures. If we have already signed and the peer is in our quorum, also decodes them now, while the ceremony is
+    /// waiting for other peers anyway.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
         if sets.of(from).is_some() {
             return;
         }
-        // Invalid sets are reported when all are there, together with all others at fault.
+        // Ignore a decoding error here. `partials` reports all invalid sets together, once every set has arrived.
         if self.hashed.contains_key(&object)
             && is_in_quorum(plan, from)
-            && let Ok(read) = read(plan, keys, (from, &set), None)
+            && let Ok(decoded) = decode_set(plan, keys, (from, &set), None)
         {
-            self.read.insert((object, from), read);
+            self.read.insert((object, from), decoded);
         }
-        sets.take(from, Arc::new(set));
+        sets.insert_if_absent(from, Arc::new(set));
     }
 
-    /// Sends again what a peer may have missed.
-    pub(crate) fn repeat(&self, me: PeerIndex, to: PeerIndex, out: &mut Vec<Output>) {
+    /// Resends our signatures to a peer that has reconnected.
+    pub(crate) fn resend(&self, me: PeerIndex, to: PeerIndex, out: &mut Vec<Output>) {
         let own = self.sets.values().filter_map(|sets| sets.of(me));
         out.extend(own.map(|set| Output::Signatures { to, set: Arc::clone(set) }));
     }
@@ -79,8 +82,9 @@ impl Signatures {
         self.sets.get(&object).unwrap_or(&none).missing(plan.members().iter().copied())
     }
 
-    /// The validators' signatures of all these roots: one for each object and validator, in their order. The sets of all
-    /// operators must be there. They are verified together, which costs little more than verifying one.
+    /// Combines the partial signatures into one signature per object and validator, and verifies them all in one batch.
+    ///
+    /// The signature sets of all operators must have arrived.
     pub(crate) fn combine(
         &self,
         plan: &Plan,
@@ -88,8 +92,10 @@ impl Signatures {
         signed: &[(SignedObject, Vec<Root>)],
         seed: [u8; 32],
     ) -> Result<Vec<Vec<GroupSignature>>, Failure> {
-        let read = |(object, _): &(SignedObject, _)| self.partials(plan, *object, keys);
-        let partials = signed.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        let mut partials = Vec::new();
+        for (object, _) in signed {
+            partials.push(self.partials(plan, *object, keys)?);
+        }
         let mut items = Vec::with_capacity(signed.len() * keys.len());
         for ((object, roots), partials) in signed.iter().zip(&partials) {
             let hashed = self.hashed.get(object).map_or(&[][..], Vec::as_slice);
@@ -102,19 +108,21 @@ impl Signatures {
             }));
         }
         let mut outcomes = combine_batch(plan.threshold(), &items, seed).into_iter();
-        let signatures = signed.iter().map(|(object, _)| {
+        let mut combined = Vec::new();
+        for (object, _) in signed {
             let outcomes: Vec<Outcome> = outcomes.by_ref().take(keys.len()).collect();
-            let culprits = holders(plan, outcomes.iter().flat_map(|outcome| &outcome.culprits).copied());
+            let wrong_shares = outcomes.iter().flat_map(|outcome| &outcome.culprits).copied();
+            let culprits = holders(plan, wrong_shares);
             let signatures = outcomes.into_iter().map(|outcome| outcome.signature).collect::<Result<_, _>>();
             match signatures {
-                Ok(signatures) if culprits.is_empty() => Ok(signatures),
-                _ => Err(Failure { culprits, cause: Cause::Signatures(*object) }),
+                Ok(signatures) if culprits.is_empty() => combined.push(signatures),
+                _ => return Err(Failure { culprits, cause: Cause::Signatures(*object) }),
             }
-        });
-        signatures.collect()
+        }
+        Ok(combined)
     }
 
-    /// The aggregate of all shares' signatures of one root. The sets of all operators must be there.
+    /// Aggregates all shares' signatures of one root, and verifies the aggregate. The signature sets of all operators must have arrived.
     pub(crate) fn sum(
         &self,
         plan: &Plan,
@@ -122,24 +130,26 @@ impl Signatures {
         (keys, root): (&[Keys], &Root),
     ) -> Result<Signature, Failure> {
         let partials = self.partials(plan, object, keys)?;
-        let signed = keys.iter().zip(&partials);
         let shares: Vec<PublicKey> = keys.iter().flat_map(|keys| &keys.shares).map(|share| share.0).collect();
         if let Ok(sum) = aggregate_partials(&partials.concat())
             && fast_aggregate_verify(root.as_bytes(), &shares, &sum)
         {
             return Ok(sum);
         }
-        let wrong = signed.flat_map(|(keys, partials)| {
-            let key = |partial: &PartialSignature| &keys.shares[usize::from(partial.share().number()) - 1];
-            partials
-                .iter()
-                .filter(move |partial| !partial.verify(root.as_bytes(), key(partial)))
-                .map(PartialSignature::share)
-        });
-        Err(Failure { culprits: holders(plan, wrong), cause: Cause::Signatures(object) })
+        // The aggregate is invalid, so verify each partial signature to find the culprits.
+        let mut wrong_shares = Vec::new();
+        for (keys, partials) in keys.iter().zip(&partials) {
+            for partial in partials {
+                let share_key = &keys.shares[usize::from(partial.share().number()) - 1];
+                if !partial.verify(root.as_bytes(), share_key) {
+                    wrong_shares.push(partial.share());
+                }
+            }
+        }
+        Err(Failure { culprits: holders(plan, wrong_shares.into_iter()), cause: Cause::Signatures(object) })
     }
 
-    /// All operators' signatures for each validator, in validators' order.
+    /// Decodes all operators' partial signatures of `object`, and groups them by validator.
     fn partials(
         &self,
         plan: &Plan,
@@ -151,21 +161,24 @@ impl Signatures {
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
         for (from, set) in quorum {
-            let of_peer = match self.read.get(&(object, from)) {
+            let decoded = match self.read.get(&(object, from)) {
                 Some(known) => Ok(Cow::Borrowed(known)),
-                None => read(plan, keys, (from, set), None).map(Cow::Owned),
+                None => decode_set(plan, keys, (from, set), None).map(Cow::Owned),
             };
-            match of_peer {
-                Ok(of_peer) => append(&mut partials, &of_peer),
-                Err(refused) => culprits.extend(refused.culprits),
+            match decoded {
+                Ok(decoded) => append(&mut partials, &decoded),
+                Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        let others: Vec<_> =
-            others.into_iter().map(|(from, set)| read(plan, keys, (from, set), Some(&partials))).collect();
-        for of_peer in others {
-            match of_peer {
-                Ok(of_peer) => append(&mut partials, &of_peer),
-                Err(refused) => culprits.extend(refused.culprits),
+        // The quorum's signatures make it faster to decode those of the remaining operators.
+        let others: Vec<_> = others
+            .into_iter()
+            .map(|(from, set)| decode_set(plan, keys, (from, set), Some(&partials)))
+            .collect();
+        for decoded in others {
+            match decoded {
+                Ok(decoded) => append(&mut partials, &decoded),
+                Err(failure) => culprits.extend(failure.culprits),
             }
         }
         culprits.sort_unstable();
@@ -177,26 +190,30 @@ impl Signatures {
     }
 }
 
-/// Adds one operator's signatures to those of each validator.
+/// Appends one operator's partial signatures to the list of each validator.
 fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) {
-    partials.iter_mut().zip(of_peer).for_each(|(partials, partial)| partials.push(*partial));
+    for (of_validator, partial) in partials.iter_mut().zip(of_peer) {
+        of_validator.push(*partial);
+    }
 }
 
-/// Whether the operator is in our quorum: as many operators with successive share numbers as the threshold, including us. With
-/// successive numbers, the other shares' signatures follow from theirs without a division.
+/// Whether the operator is in *our quorum*, which is a threshold of operators with consecutive share numbers that includes this node.
+///
+/// From consecutive shares, the signatures of the other shares can be extrapolated without a division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
-    let number = |peer| plan.share_of(peer).map(|share| share.number());
-    let (Some(ours), Some(number)) = (number(plan.me()), number(operator)) else { return false };
-    let last = ours.max(plan.threshold());
-    (last - plan.threshold() + 1..=last).contains(&number)
+    let Some(own_share) = plan.share_of(plan.me()) else { return false };
+    let Some(their_share) = plan.share_of(operator) else { return false };
+    let last = own_share.number().max(plan.threshold());
+    let first = last - plan.threshold() + 1;
+    (first..=last).contains(&their_share.number())
 }
 
-/// Signs one root with each key. Returns the hashed roots, too.
-fn sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Signature>) {
+/// Signs each root with the key at the same position. Returns the roots hashed to the curve, and the signatures.
+fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Signature>) {
     if let [first, others @ ..] = roots
         && others.iter().all(|root| root == first)
     {
-        // All shares sign the same lock hash.
+        // All roots are equal when the shares sign the lock hash, so hash the root only once.
         let message = HashedMessage::new(first.as_bytes());
         let signatures = message.sign_with_all(keys.iter().map(|keys| &keys.secret));
         return (vec![message; roots.len()], signatures);
@@ -206,9 +223,10 @@ fn sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Signature>) {
     (messages, signatures)
 }
 
-/// Decodes an operator's signatures, in validators' order. Refuses other validators and invalid points. Decoding is faster with
-/// those of a quorum.
-fn read(
+/// Decodes an operator's partial signatures, and returns them in the order of `keys`.
+///
+/// Fails if the set names other validators or has an invalid point. Passing the decoded signatures of a `quorum` makes decoding faster.
+fn decode_set(
     plan: &Plan,
     keys: &[Keys],
     (from, set): (PeerIndex, &SignatureSet),
@@ -216,18 +234,20 @@ fn read(
 ) -> Result<Vec<PartialSignature>, Failure> {
     let refused = || Failure::by(from, Cause::Signatures(set.object));
     let share = plan.share_of(from).ok_or_else(refused)?;
-    let mut order: Vec<(GroupKey, usize)> = keys.iter().map(Keys::group_key).zip(0..).collect();
-    order.sort_unstable();
-    if !set.signatures.iter().map(|(key, _)| key).eq(order.iter().map(|(key, _)| key)) {
+    // The set must have exactly our validators, sorted by public key.
+    let mut sorted_keys: Vec<(GroupKey, usize)> = keys.iter().map(Keys::group_key).zip(0..).collect();
+    sorted_keys.sort_unstable();
+    let received_keys = set.signatures.iter().map(|(key, _)| key);
+    if !received_keys.eq(sorted_keys.iter().map(|(key, _)| key)) {
         return Err(refused());
     }
-    let mut signatures: Vec<_> = order
-        .iter()
-        .zip(&set.signatures)
-        .map(|((_, position), (_, signature))| (position, signature))
-        .collect();
-    signatures.sort_unstable_by_key(|(position, _)| *position);
-    let signatures: Vec<&[u8; 96]> = signatures.into_iter().map(|(_, signature)| signature).collect();
+
+    // Put the signatures back into the order of `keys`.
+    let mut by_position = BTreeMap::new();
+    for ((_, position), (_, signature)) in sorted_keys.iter().zip(&set.signatures) {
+        by_position.insert(*position, signature);
+    }
+    let signatures: Vec<&[u8; 96]> = by_position.into_values().collect();
     let partials = match quorum {
         Some(quorum) => decode_beside(share, &signatures, quorum),
         None => signatures.iter().map(|signature| PartialSignature::from_bytes(share, signature)).collect(),

@@ -1,4 +1,5 @@
-//! The lock while it is made: deposits and registrations with their signatures, then the lock's own signatures.
+//! The cluster lock under construction. It first collects the signed deposits and registrations, and then the signatures of the lock
+//! itself.
 
 use bls::GroupSignature;
 use cluster::{ActivationMessages, BatchContext, Check, Lock, Sequential, ShareKey, Validator};
@@ -8,13 +9,14 @@ use crate::keys::Keys;
 use crate::plan::{OldCluster, Purpose};
 use crate::{Failure, Plan, SignedObject};
 
-/// The lock so far.
+/// The parts of the new cluster lock that exist so far.
 #[derive(Debug, Default)]
 pub(super) struct LockDraft {
-    /// The keys that sign the lock: existing ones, then new ones.
+    /// The keys of all validators in the lock: first the existing validators, then the new validators.
     keys: Vec<Keys>,
+    /// How many entries at the start of `keys` are unchanged by this ceremony.
     kept: usize,
-    /// What the new validators sign.
+    /// The deposit and registration messages of each new validator.
     messages: Vec<ActivationMessages>,
     deposits: Vec<Vec<GroupSignature>>,
     registrations: Vec<GroupSignature>,
@@ -22,21 +24,24 @@ pub(super) struct LockDraft {
 }
 
 impl LockDraft {
-    /// A draft with these new keys.
-    pub(super) fn new(plan: &Plan, made: &[Keys]) -> Result<LockDraft, Failure> {
+    /// Creates a draft with the keys that this node keeps, followed by the ceremony's `new_keys`.
+    pub(super) fn new(plan: &Plan, new_keys: &[Keys]) -> Result<LockDraft, Failure> {
         let mut keys = plan.kept_keys();
         let kept = keys.len();
-        keys.extend_from_slice(made);
-        let made = if plan.is_reshare() { &[] } else { made };
-        let messages = (kept..).zip(made);
-        let messages = messages.map(|(position, keys)| {
-            plan.new_definition().activation_messages(position, keys.group_key(), &plan.network)
-        });
-        let messages = messages.collect::<Result<_, _>>().map_err(Failure::without_culprit)?;
+        keys.extend_from_slice(new_keys);
+        let mut messages = Vec::new();
+        // Reshared validators keep their deposits and registrations.
+        if !plan.is_reshare() {
+            for (position, keys) in (kept..).zip(new_keys) {
+                let activation =
+                    plan.new_definition().activation_messages(position, keys.group_key(), &plan.network);
+                messages.push(activation.map_err(Failure::without_culprit)?);
+            }
+        }
         Ok(LockDraft { keys, kept, messages, ..LockDraft::default() })
     }
 
-    /// The keys that sign this object.
+    /// Returns the keys that sign `object`. All validators sign the lock hash, but only new validators sign deposits and registrations.
     pub(super) fn signers(&self, object: SignedObject) -> &[Keys] {
         if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.kept..] }
     }
@@ -60,28 +65,28 @@ impl LockDraft {
         }
     }
 
-    /// The deposits that each new validator signs.
+    /// Returns one object to sign for each deposit amount.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
-        (0..self.messages.first().map_or(0, |messages| messages.deposits.len() as u8))
-            .map(SignedObject::Deposits)
+        let amounts = self.messages.first().map_or(0, |messages| messages.deposits.len() as u8);
+        (0..amounts).map(SignedObject::Deposits)
     }
 
-    /// All that new validators sign. Registrations come last.
+    /// Returns each object that the new validators sign, with its signing roots. The registrations come last.
     pub(super) fn signed_messages(&self, plan: &Plan) -> Vec<(SignedObject, Vec<Root>)> {
         let messages = self.deposits().chain([SignedObject::Registrations]);
         messages.map(|object| (object, self.roots(plan, object))).collect()
     }
 
-    /// Takes the signatures, in the order of [`signed_messages`](LockDraft::signed_messages).
+    /// Stores the validators' signatures, which must be in the order of [`signed_messages`](LockDraft::signed_messages).
     pub(super) fn take_signatures(&mut self, mut signatures: Vec<Vec<GroupSignature>>) {
         self.registrations = signatures.pop().unwrap_or_default();
         self.deposits = signatures;
     }
 
-    /// Writes the lock without its signatures, and refuses one that a node's start would refuse. `seed` is for the batched checks.
+    /// Builds the unsigned lock, and checks it as a starting node would. `seed` provides the randomness for the batched checks.
     ///
     /// The new registrations were verified when they were combined, and the wallets' signatures before the ceremony.
-    pub(super) fn write(&mut self, plan: &Plan, seed: [u8; 32]) -> Result<(), Failure> {
+    pub(super) fn build_lock(&mut self, plan: &Plan, seed: [u8; 32]) -> Result<(), Failure> {
         let validators = match plan.purpose() {
             Purpose::NewCluster => self.new_validators(plan),
             Purpose::MoreValidators(old) => {
@@ -98,34 +103,37 @@ impl LockDraft {
         Ok(())
     }
 
+    /// Builds the lock's entries for the new validators, with their signed deposits and registrations.
     fn new_validators(&self, plan: &Plan) -> Vec<Validator> {
-        let bytes = |signature: &GroupSignature| SignatureBytes(signature.to_bytes());
-        let validator = |(position, keys): (usize, &Keys)| {
-            let messages = &self.messages[position];
-            let deposits = messages.deposits.iter().zip(&self.deposits);
-            let deposits = deposits.map(|(message, signed)| message.sign(bytes(&signed[position]))).collect();
-            let message = messages.registration;
-            let signature = bytes(&self.registrations[position]);
-            let registration = SignedValidatorRegistration { message, signature };
-            let position = self.kept + position;
-            plan.new_definition().validator(
+        let to_bytes = |signature: &GroupSignature| SignatureBytes(signature.to_bytes());
+        let mut validators = Vec::new();
+        for (new_index, keys) in self.keys[self.kept..].iter().enumerate() {
+            let messages = &self.messages[new_index];
+            let mut deposits = Vec::new();
+            for (message, signatures) in messages.deposits.iter().zip(&self.deposits) {
+                deposits.push(message.sign(to_bytes(&signatures[new_index])));
+            }
+            let signature = to_bytes(&self.registrations[new_index]);
+            let registration = SignedValidatorRegistration { message: messages.registration, signature };
+            let position = self.kept + new_index;
+            validators.push(plan.new_definition().validator(
                 position,
                 keys.group_key(),
                 share_keys(keys),
                 deposits,
                 registration,
-            )
-        };
-        self.keys[self.kept..].iter().enumerate().map(validator).collect()
+            ));
+        }
+        validators
     }
 
-    /// Only the public keys of the shares change. The chain sees no difference.
+    /// Returns the old lock's validators with their new public key shares. The validators' own public keys do not change.
     fn reshared(&self, old: &OldCluster) -> Vec<Validator> {
         let validators = old.lock.validators.iter().zip(&self.keys);
         validators.map(|(old, keys)| Validator { shares: share_keys(keys), ..old.clone() }).collect()
     }
 
-    /// The hash that all shares and nodes sign; zero before the lock is written.
+    /// Returns the lock hash, which all key shares and all nodes sign. The hash is zero until the lock is built.
     pub(super) fn hash(&self) -> Root {
         self.lock.as_ref().map_or(Root::ZERO, |lock| lock.lock_hash)
     }
@@ -134,7 +142,7 @@ impl LockDraft {
         self.lock.as_ref()
     }
 
-    /// The lock, for its signatures.
+    /// Returns the lock so that signatures can be added. Panics if the lock has not been built.
     pub(super) fn lock_mut(&mut self) -> &mut Lock {
         self.lock.as_mut().expect("the lock is written before it is signed")
     }

@@ -23,7 +23,7 @@ enum Presence {
     #[default]
     Awaited,
     Here,
-    /// It has disconnected, or did not appear in time.
+    /// The peer has disconnected, or did not connect in time.
     Gone,
 }
 
@@ -33,37 +33,37 @@ impl Peers {
     }
 
     pub(super) fn joined(&mut self, peer: PeerIndex) {
-        self.change(peer, |peer| peer.presence = Presence::Here);
+        self.update(peer, |peer| peer.presence = Presence::Here);
     }
 
     pub(super) fn left(&mut self, peer: PeerIndex) {
-        self.change(peer, |peer| peer.presence = Presence::Gone);
+        self.update(peer, |peer| peer.presence = Presence::Gone);
     }
 
-    /// After a restart it is unknown which peers are still there.
+    /// Marks all peers as not yet seen, because a restarted node does not know which peers are still running.
     pub(super) fn await_all(&mut self) {
         self.0.values_mut().for_each(|peer| peer.presence = Presence::Awaited);
     }
 
     pub(super) fn reached(&mut self, peer: PeerIndex, step: u64) {
-        self.change(peer, |peer| peer.step = peer.step.max(step));
+        self.update(peer, |peer| peer.step = peer.step.max(step));
     }
 
     /// The peers that have not reached this stage.
     pub(super) fn late(&self, plan: &Plan, stage: Stage) -> Vec<PeerIndex> {
-        let here = plan.step(stage);
+        let step = plan.step(stage);
         let is_late = |peer: &Peer| match stage {
             Stage::Gathering => peer.presence != Presence::Here,
-            // All peers have their keys by now. One that has left needs nothing more, and cannot say so.
-            Stage::Leaving => peer.step < here && peer.presence != Presence::Gone,
-            _ => peer.step < here,
+            // Do not wait for a disconnected peer in the last stage. That peer already has its keys, and has probably finished.
+            Stage::Leaving => peer.step < step && peer.presence != Presence::Gone,
+            _ => peer.step < step,
         };
         self.0.iter().filter(|(_, peer)| is_late(peer)).map(|(peer, _)| *peer).collect()
     }
 
-    fn change(&mut self, peer: PeerIndex, change: impl FnOnce(&mut Peer)) {
+    fn update(&mut self, peer: PeerIndex, update: impl FnOnce(&mut Peer)) {
         if let Some(peer) = self.0.get_mut(&peer) {
-            change(peer);
+            update(peer);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The stages of a ceremony. Operators tell each other their numbers as steps (docs/protocol/wire.md 6.1 and 6.8).
+//! The stages of a ceremony. On the wire, an operator reports its stage as a number, called a *step* (docs/protocol/wire.md 6.1 and 6.8).
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use qbft::PeerIndex;
 
 use crate::Plan;
 
-/// What all operators are working on.
+/// A stage of the ceremony. The operators go through the stages together, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     /// Waiting for all operators to connect.
@@ -23,9 +23,9 @@ pub enum Stage {
     NodeSignatures,
     /// Writing the result to disk.
     Storing,
-    /// Waiting until all operators have written theirs.
+    /// Waiting until all operators have written their results to disk.
     Done,
-    /// Waiting until all operators need nothing more.
+    /// Waiting until all peers have finished, so that this node can disconnect.
     Leaving,
 }
 
@@ -42,7 +42,7 @@ const MAKING: &[Stage] = &[
     Stage::Leaving,
 ];
 
-/// The stages of a ceremony that makes new shares: deposits and registrations are signed already.
+/// The stages of a ceremony that reshares existing keys, whose deposits and registrations are already signed.
 const RESHARING: &[Stage] = &[
     Stage::Gathering,
     Stage::Keys,
@@ -54,16 +54,17 @@ const RESHARING: &[Stage] = &[
 ];
 
 impl Stage {
-    /// The stage's step on the wire in a ceremony that makes keys, from 0. For others see [`Plan::step`].
+    /// Returns the stage's number on the wire, from 0, in a ceremony that makes new keys. [`Plan::step`] covers all kinds of ceremony.
     pub fn step(self) -> u64 {
         self as u64
     }
 }
 
 impl Plan {
-    /// The stage's step on the wire, from 0.
+    /// Returns the stage's number on the wire in this ceremony, from 0.
     pub fn step(&self, stage: Stage) -> u64 {
-        self.stages().iter().position(|one| *one == stage).map_or(stage.step(), |step| step as u64)
+        let position = self.stages().iter().position(|candidate| *candidate == stage);
+        position.map_or(stage.step(), |position| position as u64)
     }
 
     pub(super) fn after(&self, stage: Stage) -> Option<Stage> {
@@ -96,6 +97,6 @@ impl fmt::Display for Stage {
 pub struct Waiting {
     /// The stage.
     pub stage: Stage,
-    /// The missing operators, ascending. They include this node while it works.
+    /// The operators that the ceremony is waiting for, in ascending order. The list includes this node while its own work is pending.
     pub peers: Vec<PeerIndex>,
 }

@@ -1,22 +1,22 @@
-//! The messages of Pedersen's algorithm, and what is signed of them. All operators receive the same.
+//! The messages of Pedersen's algorithm, and the hashes that their senders sign. Each message goes to all operators.
 //!
-//! Numbers are those of the wire (docs/protocol/wire.md 6.5), from 0: a dealer's is its position, a member's its share number
-//! in the new cluster, minus one. They differ when operators leave the cluster.
+//! Operators are numbered from 0, as on the wire (docs/protocol/wire.md 6.5). A dealer's number is its position in the old cluster. A
+//! member's number is its share number in the new cluster, minus one. The two numbers differ when operators leave.
 
 use sha2::{Digest as _, Sha256};
 
 use super::Digest;
 
-/// An operator's key for one ceremony.
+/// An operator's ephemeral key, which is used for only one ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PedersenKeys {
     /// The public key: a compressed point.
     pub key: [u8; 48],
-    /// The public keys of its old shares, in validators' order, if it distributes them.
+    /// In a resharing, the public keys of the operator's old shares, in the validators' order. Otherwise empty.
     pub shares: Vec<[u8; 48]>,
 }
 
-/// A message for one validator.
+/// A message of Pedersen's algorithm. Each message concerns one validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PedersenMessage {
     /// A dealer's shares, encrypted for each member.
@@ -25,7 +25,7 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The shares about which members complained.
     Justifications(Justifications),
-    /// The public key of a member's share, which also identifies the validator; none from an operator that leaves.
+    /// The public key of a member's new share, which also identifies the validator. An operator that is leaving sends `None`.
     ShareKey(Option<[u8; 48]>),
 }
 
@@ -34,13 +34,13 @@ pub enum PedersenMessage {
 pub struct Deals {
     /// The dealer.
     pub dealer: u32,
-    /// One for each member but the dealer.
+    /// One encrypted share for each member except the dealer.
     pub deals: Vec<Deal>,
     /// Compressed points, as many as the threshold.
     pub commitment: Vec<[u8; 48]>,
-    /// The ceremony and validator.
+    /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// By the dealer's key for the ceremony.
+    /// The signature by the dealer's ephemeral key.
     pub signature: [u8; 96],
 }
 
@@ -53,16 +53,16 @@ pub struct Deal {
     pub sealed: [u8; 96],
 }
 
-/// A member's judgement of all dealers.
+/// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
     /// The member.
     pub member: u32,
-    /// One for each dealer.
+    /// One response for each dealer.
     pub responses: Vec<Response>,
-    /// The ceremony and validator.
+    /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// By the member's key for the ceremony.
+    /// The signature by the member's ephemeral key.
     pub signature: [u8; 96],
 }
 
@@ -71,7 +71,7 @@ pub struct Responses {
 pub struct Response {
     /// The dealer.
     pub dealer: u32,
-    /// `false` is a complaint.
+    /// Whether the share is valid. `false` is a complaint against the dealer.
     pub is_right: bool,
 }
 
@@ -80,11 +80,11 @@ pub struct Response {
 pub struct Justifications {
     /// The dealer.
     pub dealer: u32,
-    /// One for each complaint.
+    /// One revealed share for each complaint.
     pub justifications: Vec<Justification>,
-    /// The ceremony and validator.
+    /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// By the dealer's key for the ceremony.
+    /// The signature by the dealer's ephemeral key.
     pub signature: [u8; 96],
 }
 
@@ -98,17 +98,17 @@ pub struct Justification {
 }
 
 impl PedersenMessage {
-    /// The length of the longest list. It cannot exceed the number of operators.
+    /// Returns the length of the message's longest list. In a valid message, no list is longer than the number of operators.
     pub(crate) fn entries(&self) -> usize {
         match self {
             PedersenMessage::Deals(deals) => deals.deals.len().max(deals.commitment.len()),
             PedersenMessage::Responses(responses) => responses.responses.len(),
-            PedersenMessage::Justifications(shown) => shown.justifications.len(),
+            PedersenMessage::Justifications(message) => message.justifications.len(),
             PedersenMessage::ShareKey(_) => 1,
         }
     }
 
-    /// The ceremony and validator, if the message names them.
+    /// Returns the hash that binds the message to a ceremony and a validator. A `ShareKey` message has no such hash.
     pub(crate) fn session(&self) -> Option<&Digest> {
         match self {
             PedersenMessage::Deals(deals) => Some(&deals.session),
@@ -120,12 +120,14 @@ impl PedersenMessage {
 }
 
 impl Deals {
-    /// The signed hash. Entries count by ascending number.
+    /// Returns the hash that the dealer signs. The deals are hashed in the order of their members' numbers.
     pub(crate) fn digest(&self) -> Digest {
         let mut deals: Vec<&Deal> = self.deals.iter().collect();
         deals.sort_by_key(|deal| deal.member);
         let mut hash = Sha256::new().chain_update(self.dealer.to_be_bytes());
-        self.commitment.iter().for_each(|point| hash.update(point));
+        for point in &self.commitment {
+            hash.update(point);
+        }
         for deal in deals {
             hash.update(deal.member.to_be_bytes());
             hash.update(deal.sealed);
@@ -135,7 +137,7 @@ impl Deals {
 }
 
 impl Responses {
-    /// The signed hash. Entries count by ascending number.
+    /// Returns the hash that the member signs. The responses are hashed in the order of their dealers' numbers.
     pub(crate) fn digest(&self) -> Digest {
         let mut responses = self.responses.clone();
         responses.sort_by_key(|response| response.dealer);
@@ -149,7 +151,7 @@ impl Responses {
 }
 
 impl Justifications {
-    /// The signed hash. Entries count by ascending number.
+    /// Returns the hash that the dealer signs. The revealed shares are hashed in the order of their members' numbers.
     pub(crate) fn digest(&self) -> Digest {
         let mut justifications = self.justifications.clone();
         justifications.sort_by_key(|justification| justification.member);

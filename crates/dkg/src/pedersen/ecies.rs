@@ -14,16 +14,16 @@ const SHARE: usize = 32;
 const KEY: usize = 32;
 const NONCE: usize = 12;
 
-/// Encrypts a share. `randomness` must be new for each call: it gives the ephemeral key.
+/// Encrypts a share to the public key `to`. `randomness` generates the ephemeral key, and must be fresh for each call.
 pub(super) fn encrypt(
     share: &SecretKey,
     to: &PublicKey,
     randomness: &mut dyn FnMut(&mut [u8]),
 ) -> Result<[u8; POINT + SHARE + 16], Error> {
-    let once = SecretKey::random(randomness)?;
-    let (cipher, nonce) = cipher(&once, to)?;
+    let ephemeral_key = SecretKey::random(randomness)?;
+    let (cipher, nonce) = cipher(&ephemeral_key, to)?;
     let mut sealed = [0; POINT + SHARE + 16];
-    sealed[..POINT].copy_from_slice(&once.public_key().to_bytes());
+    sealed[..POINT].copy_from_slice(&ephemeral_key.public_key().to_bytes());
     let text = &mut sealed[POINT..POINT + SHARE];
     text.copy_from_slice(share.to_bytes().as_slice());
     let tag = cipher.encrypt_inout_detached(&nonce.into(), &[], text.into());
@@ -31,7 +31,7 @@ pub(super) fn encrypt(
     Ok(sealed)
 }
 
-/// Decrypts a share, if it was encrypted for this key.
+/// Decrypts a share. Returns `None` if the ciphertext is invalid or was encrypted to another key.
 pub(super) fn decrypt(sealed: &[u8; POINT + SHARE + 16], key: &SecretKey) -> Option<SecretKey> {
     let (point, text) = sealed.split_first_chunk::<POINT>()?;
     let (text, tag) = text.split_first_chunk::<SHARE>()?;
@@ -42,10 +42,11 @@ pub(super) fn decrypt(sealed: &[u8; POINT + SHARE + 16], key: &SecretKey) -> Opt
     SecretKey::from_bytes(&text).ok()
 }
 
-fn cipher(key: &SecretKey, with: &PublicKey) -> Result<(Aes256Gcm, [u8; NONCE]), Error> {
-    let agreed = key.agree(with)?;
+/// Derives the AES-GCM cipher and its nonce from the Diffie-Hellman secret of the two keys.
+fn cipher(key: &SecretKey, public_key: &PublicKey) -> Result<(Aes256Gcm, [u8; NONCE]), Error> {
+    let shared_secret = key.agree(public_key)?;
     let mut derived = Zeroizing::new([0; KEY + NONCE]);
-    let expanded = Hkdf::<Sha256>::new(None, agreed.as_slice()).expand(&[], derived.as_mut_slice());
+    let expanded = Hkdf::<Sha256>::new(None, shared_secret.as_slice()).expand(&[], derived.as_mut_slice());
     expanded.expect("44 bytes are not too many");
     let (key, nonce) = derived.split_first_chunk::<KEY>().expect("the key comes first");
     let nonce = nonce.try_into().expect("the nonce is the rest");

@@ -1,4 +1,4 @@
-//! The algorithm for one validator.
+//! One run of Pedersen's algorithm, for one validator.
 //!
 //! ```text
 //!  every dealer   Deals           a commitment for all, an encrypted share for each member
@@ -22,7 +22,7 @@ use crate::{
     Response, Responses, Seed,
 };
 
-/// One validator's new keys, or new shares of its key.
+/// The state of the key generation or resharing for one validator.
 #[derive(Debug)]
 pub(super) struct Instance {
     validator: u32,
@@ -30,11 +30,11 @@ pub(super) struct Instance {
     /// Our secret polynomial. It is kept to answer complaints.
     polynomial: Option<Polynomial>,
     received: Received,
-    /// Our messages, in order. They are kept to be repeated.
+    /// The messages that we have sent, in order. They are kept so that they can be resent to a peer that reconnects.
     sent: Vec<Arc<PedersenMessage>>,
     keys: Option<Keys>,
     is_settled: bool,
-    /// All operators have completed this validator.
+    /// Whether all operators have completed this validator, so that only the keys are still kept.
     is_forgotten: bool,
 }
 
@@ -52,7 +52,7 @@ impl Instance {
         }
     }
 
-    /// Sends our deals, if we are a dealer.
+    /// If this node is a dealer, draws its polynomial and sends the commitment and the encrypted shares.
     pub(super) fn begin(
         &mut self,
         plan: &Plan,
@@ -85,13 +85,15 @@ impl Instance {
         let digest = deals.digest();
         deals.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
         let share = plan.share_of(plan.me()).map(|own| polynomial.share(own)).transpose()?;
-        self.received.deals.take(plan.me(), Recorded { digest, what: ReceivedDeal { commitment, share } });
+        self.received
+            .deals
+            .insert_if_absent(plan.me(), Recorded { digest, content: ReceivedDeal { commitment, share } });
         self.polynomial = Some(polynomial);
         self.send(plan, PedersenMessage::Deals(deals), out);
         Ok(())
     }
 
-    /// Takes a peer's message.
+    /// Checks and stores a peer's message, unless all operators have already completed this validator.
     pub(super) fn take(
         &mut self,
         plan: &Plan,
@@ -105,7 +107,7 @@ impl Instance {
         self.received.take((plan, ceremony_keys, self.validator), from, message)
     }
 
-    /// Goes as far as possible: our responses, our justifications, the keys.
+    /// Advances as far as the received messages allow: sends our responses, answers complaints, and finally computes the keys.
     pub(super) fn advance(
         &mut self,
         plan: &Plan,
@@ -116,134 +118,148 @@ impl Instance {
             return Ok(());
         }
         if plan.share_of(plan.me()).is_some() && self.received.responses.of(plan.me()).is_none() {
-            self.respond(plan, ceremony_keys, out);
+            self.send_responses(plan, ceremony_keys, out);
         }
         if !self.received.responses.missing(plan.members().iter().copied()).is_empty() {
             return Ok(());
         }
         let accusations = self.received.accusations();
-        if let Some((dealer, _)) = accusations.iter().find(|(_, by)| by.len() >= plan.threshold().into()) {
+        // A threshold of revealed shares would expose the dealer's secret, so that many complaints end the ceremony.
+        if let Some((dealer, _)) =
+            accusations.iter().find(|(_, accusers)| accusers.len() >= plan.threshold().into())
+        {
             return Err(Failure::by(*dealer, Cause::TooManyComplaints(self.validator)));
         }
-        if let Some(by) = accusations.get(&plan.me())
+        if let Some(accusers) = accusations.get(&plan.me())
             && self.received.justifications.of(plan.me()).is_none()
         {
-            self.justify(plan, ceremony_keys, by, out).map_err(Failure::without_culprit)?;
+            self.send_justifications(plan, ceremony_keys, accusers, out).map_err(Failure::without_culprit)?;
         }
         if !self.received.justifications.missing(accusations.keys().copied()).is_empty() {
             return Ok(());
         }
-        self.judge(plan, &accusations)?;
+        self.check_justifications(plan, &accusations)?;
         if plan.share_of(plan.me()).is_some() {
-            self.keys = Some(self.compute(plan).map_err(Failure::without_culprit)?);
+            self.keys = Some(self.compute_keys(plan).map_err(Failure::without_culprit)?);
         }
         self.is_settled = true;
-        let own = self.keys.as_ref().map(|keys| keys.secret.public_key().to_bytes());
-        self.send(plan, PedersenMessage::ShareKey(own), out);
+        let own_share_key = self.keys.as_ref().map(|keys| keys.secret.public_key().to_bytes());
+        self.send(plan, PedersenMessage::ShareKey(own_share_key), out);
         Ok(())
     }
 
-    fn respond(&mut self, plan: &Plan, ceremony_keys: &CeremonyKeys, out: &mut Vec<Output>) {
-        let response = |(dealer, dealt): (PeerIndex, &Recorded<ReceivedDeal>)| Response {
-            dealer: dealer.0.into(),
-            is_right: dealt.what.share.is_some(),
-        };
-        let responses: Vec<Response> = self.received.deals.iter().map(response).collect();
-        let accused = self.received.deals.iter().filter(|(_, dealt)| dealt.what.share.is_none());
-        let accused = accused.map(|(dealer, _)| dealer).collect();
+    /// Tells all operators which dealers have sent us a valid share.
+    fn send_responses(&mut self, plan: &Plan, ceremony_keys: &CeremonyKeys, out: &mut Vec<Output>) {
+        let mut responses = Vec::new();
+        let mut accused = Vec::new();
+        for (dealer, deal) in self.received.deals.iter() {
+            let is_right = deal.content.share.is_some();
+            responses.push(Response { dealer: dealer.0.into(), is_right });
+            if !is_right {
+                accused.push(dealer);
+            }
+        }
         let member = number(plan, plan.me());
         let session = self.session;
         let mut responses = Responses { member, responses, session, signature: [0; 96] };
         let digest = responses.digest();
         responses.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
-        self.received.responses.take(plan.me(), Recorded { digest, what: accused });
+        self.received.responses.insert_if_absent(plan.me(), Recorded { digest, content: accused });
         self.send(plan, PedersenMessage::Responses(responses), out);
     }
 
-    /// Reveals the shares of those who complain. They are fewer than the threshold, so our secret stays unknown.
-    fn justify(
+    /// Reveals the shares of the members that have complained about us. Fewer than a threshold of members have complained, so our secret
+    /// stays hidden.
+    fn send_justifications(
         &mut self,
         plan: &Plan,
         ceremony_keys: &CeremonyKeys,
-        by: &[PeerIndex],
+        accusers: &[PeerIndex],
         out: &mut Vec<Output>,
     ) -> Result<(), bls::Error> {
         let polynomial = self.polynomial.as_ref().expect("only dealers are accused");
-        let show = |member: &PeerIndex| {
+        let reveal = |member: &PeerIndex| {
             let share = polynomial.share(plan.share_of(*member).expect("only members accuse"))?;
             Ok(Justification { member: number(plan, *member), share: *share.to_bytes() })
         };
-        let justifications = by.iter().map(show).collect::<Result<Vec<_>, bls::Error>>()?;
+        let justifications = accusers.iter().map(reveal).collect::<Result<Vec<_>, bls::Error>>()?;
         let dealer = plan.me().0.into();
         let session = self.session;
-        let mut shown = Justifications { dealer, justifications, session, signature: [0; 96] };
-        let digest = shown.digest();
-        shown.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
-        self.received.justifications.take(plan.me(), Recorded { digest, what: shown.by_member() });
-        self.send(plan, PedersenMessage::Justifications(shown), out);
+        let mut message = Justifications { dealer, justifications, session, signature: [0; 96] };
+        let digest = message.digest();
+        message.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
+        self.received
+            .justifications
+            .insert_if_absent(plan.me(), Recorded { digest, content: message.by_member() });
+        self.send(plan, PedersenMessage::Justifications(message), out);
         Ok(())
     }
 
-    /// Checks that accused dealers have revealed the right shares. We use ours, if we have complained.
-    fn judge(
+    /// Checks that each accused dealer has revealed valid shares. If this node has complained, it adopts the revealed share.
+    fn check_justifications(
         &mut self,
         plan: &Plan,
         accusations: &BTreeMap<PeerIndex, Vec<PeerIndex>>,
     ) -> Result<(), Failure> {
-        for (dealer, by) in accusations {
-            let shown = &self.received.justifications.of(*dealer).expect("all have answered").what;
-            let dealt = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").what;
-            for member in by {
-                let Some(share) = shown.get(&number(plan, *member)) else {
-                    // The dealer may not have received this complaint.
+        for (dealer, accusers) in accusations {
+            let revealed = &self.received.justifications.of(*dealer).expect("all have answered").content;
+            let deal = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").content;
+            for member in accusers {
+                let Some(share) = revealed.get(&number(plan, *member)) else {
+                    // Blame neither operator, because the member may not have sent its complaint to the dealer.
                     return Err(Failure {
                         culprits: Vec::new(),
                         cause: Cause::UnansweredComplaint(*dealer, *member),
                     });
                 };
                 let share = SecretKey::from_bytes(share).ok();
-                let place = plan.share_of(*member).expect("only members accuse");
-                let share = share.filter(|share| dealt.commitment.confirms(place, share));
+                let index = plan.share_of(*member).expect("only members accuse");
+                let share = share.filter(|share| deal.commitment.confirms(index, share));
                 let share = share.ok_or(Failure::by(*dealer, Cause::Justification(self.validator)))?;
                 if *member == plan.me() {
-                    dealt.share = Some(share);
+                    deal.share = Some(share);
                 }
             }
         }
         Ok(())
     }
 
-    fn compute(&self, plan: &Plan) -> Result<Keys, bls::Error> {
-        let share =
-            |dealt: &Recorded<ReceivedDeal>| dealt.what.share.clone().expect("settled: all shares are right");
-        let (sum, secret) = match plan.old() {
-            // All operators must use the same dealers: as many as the old threshold, by ascending number.
+    /// Computes the validator's public keys and our secret share from the dealers' commitments and shares.
+    fn compute_keys(&self, plan: &Plan) -> Result<Keys, bls::Error> {
+        let own_share = |deal: &Recorded<ReceivedDeal>| {
+            deal.content.share.clone().expect("settled: all shares are right")
+        };
+        let (commitment, secret) = match plan.old() {
+            // A resharing interpolates between dealers. All operators must pick the same dealers, so take the first `old.threshold` by
+            // number.
             Some(old) => {
-                let first = || self.received.deals.iter().take(old.threshold.into());
-                let commitments: Vec<_> =
-                    first().map(|(dealer, dealt)| (share_index(dealer), &dealt.what.commitment)).collect();
-                let shares: Vec<_> =
-                    first().map(|(dealer, dealt)| (share_index(dealer), share(dealt))).collect();
+                let mut commitments = Vec::new();
+                // The exact capacity prevents a reallocation, which would leave copies of the shares in freed memory.
+                let mut shares = Vec::with_capacity(old.threshold.into());
+                for (dealer, deal) in self.received.deals.iter().take(old.threshold.into()) {
+                    commitments.push((share_index(dealer), &deal.content.commitment));
+                    shares.push((share_index(dealer), own_share(deal)));
+                }
                 (Commitment::interpolate(&commitments)?, recover(&shares)?)
             }
             None => {
                 let commitments: Vec<_> =
-                    self.received.deals.iter().map(|(_, dealt)| &dealt.what.commitment).collect();
-                let shares: Vec<_> = self.received.deals.iter().map(|(_, dealt)| share(dealt)).collect();
+                    self.received.deals.iter().map(|(_, deal)| &deal.content.commitment).collect();
+                let shares: Vec<_> = self.received.deals.iter().map(|(_, deal)| own_share(deal)).collect();
                 (Commitment::sum(&commitments)?, SecretKey::sum(&shares)?)
             }
         };
         let members = plan.members().iter().filter_map(|member| plan.share_of(*member));
-        let shares = members.map(|member| sum.share_key(member)).collect::<Result<_, _>>()?;
-        Ok(Keys { group: GroupPublicKey(sum.constant()), shares, secret })
+        let shares = members.map(|member| commitment.share_key(member)).collect::<Result<_, _>>()?;
+        Ok(Keys { group: GroupPublicKey(commitment.constant()), shares, secret })
     }
 
-    /// Binds messages to this ceremony and validator.
+    /// Returns the hash that binds messages to this ceremony and this validator.
     pub(super) fn session(&self) -> Digest {
         self.session
     }
 
-    /// The keys, once no complaint is open; none if we leave the cluster.
+    /// Returns the keys once all complaints are resolved. Returns `None` if this node is leaving the cluster.
     pub(super) fn keys(&self) -> Option<&Keys> {
         self.keys.as_ref()
     }
@@ -257,7 +273,7 @@ impl Instance {
         &self.sent
     }
 
-    /// Whether a peer has begun this validator.
+    /// Whether a deal or a response of `peer` has arrived, which shows that the peer has started on this validator.
     pub(super) fn has_received(&self, peer: PeerIndex) -> bool {
         self.received.deals.of(peer).is_some() || self.received.responses.of(peer).is_some()
     }
@@ -267,7 +283,7 @@ impl Instance {
         self.received.missing(plan)
     }
 
-    /// Deletes everything but the keys: all operators have completed this validator.
+    /// Drops all state except the keys. Called once all operators have completed this validator.
     pub(super) fn forget(&mut self) {
         let keys = self.keys.take();
         *self = Instance { keys, is_forgotten: true, ..Instance::new(self.validator, self.session) };

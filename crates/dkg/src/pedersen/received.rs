@@ -1,4 +1,4 @@
-//! All operators' messages for one validator, including ours. Each is checked on its own.
+//! The messages of all operators for one validator, including our own. Each message is checked when it arrives.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::commitment::{check_length, read_commitment};
 use crate::per_operator::PerOperator;
 use crate::{Cause, Deals, Digest, Justifications, PedersenMessage, Plan, Response, Responses};
 
-/// Our secret key for the ceremony, and all operators' public keys.
+/// Our ephemeral secret key, and the ephemeral public keys of all operators.
 #[derive(Debug)]
 pub(super) struct CeremonyKeys {
     pub(super) own: SecretKey,
@@ -27,17 +27,17 @@ pub(super) struct Received {
     pub(super) justifications: PerOperator<Recorded<RevealedShares>>,
 }
 
-/// A message's content and hash. An operator that sends a different message later is at fault.
+/// A received message's content and hash. The hash detects an operator that later sends a different message.
 #[derive(Debug)]
 pub(super) struct Recorded<T> {
     pub(super) digest: Digest,
-    pub(super) what: T,
+    pub(super) content: T,
 }
 
 #[derive(Debug)]
 pub(super) struct ReceivedDeal {
     pub(super) commitment: Commitment,
-    /// Our share, if it is right.
+    /// Our share from this dealer, if the share matches the commitment.
     pub(super) share: Option<SecretKey>,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct ReceivedDeal {
 pub(super) type RevealedShares = BTreeMap<u32, [u8; 32]>;
 
 impl Received {
-    /// Takes a peer's message.
+    /// Verifies and stores a peer's message. Ignores a duplicate.
     pub(super) fn take(
         &mut self,
         (plan, ceremony_keys, validator): (&Plan, &CeremonyKeys, u32),
@@ -55,28 +55,29 @@ impl Received {
         match message {
             PedersenMessage::Deals(deals) => {
                 let digest = deals.digest();
-                if self.deals.is_news(from, digest, validator)? {
-                    ceremony_keys.check(from, &digest, &deals.signature)?;
-                    let what = read_deals((plan, ceremony_keys, validator), from, &deals)?;
-                    self.deals.take(from, Recorded { digest, what });
+                if self.deals.is_first_message(from, digest, validator)? {
+                    ceremony_keys.verify_signature(from, &digest, &deals.signature)?;
+                    let content = read_deals((plan, ceremony_keys, validator), from, &deals)?;
+                    self.deals.insert_if_absent(from, Recorded { digest, content });
                 }
             }
             PedersenMessage::Responses(responses) => {
                 let digest = responses.digest();
-                if self.responses.is_news(from, digest, validator)? {
-                    ceremony_keys.check(from, &digest, &responses.signature)?;
-                    let what = read_responses(plan, from, &responses)?;
-                    self.responses.take(from, Recorded { digest, what });
+                if self.responses.is_first_message(from, digest, validator)? {
+                    ceremony_keys.verify_signature(from, &digest, &responses.signature)?;
+                    let content = read_responses(plan, from, &responses)?;
+                    self.responses.insert_if_absent(from, Recorded { digest, content });
                 }
             }
-            PedersenMessage::Justifications(shown) => {
-                let digest = shown.digest();
-                if self.justifications.is_news(from, digest, validator)? {
-                    ceremony_keys.check(from, &digest, &shown.signature)?;
-                    if !plan.is_dealer(from) || shown.dealer != u32::from(from.0) {
+            PedersenMessage::Justifications(justifications) => {
+                let digest = justifications.digest();
+                if self.justifications.is_first_message(from, digest, validator)? {
+                    ceremony_keys.verify_signature(from, &digest, &justifications.signature)?;
+                    if !plan.is_dealer(from) || justifications.dealer != u32::from(from.0) {
                         return Err(Cause::OperatorIndex);
                     }
-                    self.justifications.take(from, Recorded { digest, what: shown.by_member() });
+                    self.justifications
+                        .insert_if_absent(from, Recorded { digest, content: justifications.by_member() });
                 }
             }
             PedersenMessage::ShareKey(_) => {}
@@ -88,7 +89,7 @@ impl Received {
     pub(super) fn accusations(&self) -> BTreeMap<PeerIndex, Vec<PeerIndex>> {
         let mut accusations: BTreeMap<PeerIndex, Vec<PeerIndex>> = BTreeMap::new();
         for (member, accused) in self.responses.iter() {
-            for dealer in &accused.what {
+            for dealer in &accused.content {
                 accusations.entry(*dealer).or_default().push(member);
             }
         }
@@ -105,7 +106,7 @@ impl Received {
         if !members.is_empty() {
             return members;
         }
-        // An accused dealer may not have received the complaint, so its members are missing, too.
+        // Also list the accusers of a silent dealer, because they may not have sent their complaints to that dealer.
         let accusations = self.accusations();
         let accused = self.justifications.missing(accusations.keys().copied());
         let complaining = accused.iter().flat_map(|dealer| accusations[dealer].iter().copied());
@@ -118,8 +119,8 @@ impl Received {
 }
 
 impl<T> PerOperator<Recorded<T>> {
-    /// Whether this is the operator's first message of its kind. A different second one is a fault.
-    fn is_news(&self, from: PeerIndex, digest: Digest, validator: u32) -> Result<bool, Cause> {
+    /// Whether this is the operator's first message of its kind. Fails if the operator has already sent a different message.
+    fn is_first_message(&self, from: PeerIndex, digest: Digest, validator: u32) -> Result<bool, Cause> {
         match self.of(from) {
             None => Ok(true),
             Some(known) if known.digest == digest => Ok(false),
@@ -129,7 +130,7 @@ impl<T> PerOperator<Recorded<T>> {
 }
 
 impl CeremonyKeys {
-    fn check(&self, from: PeerIndex, digest: &Digest, signature: &[u8; 96]) -> Result<(), Cause> {
+    fn verify_signature(&self, from: PeerIndex, digest: &Digest, signature: &[u8; 96]) -> Result<(), Cause> {
         let signature = Signature::from_bytes(signature).map_err(|_| Cause::Unsigned)?;
         let is_signed = self.keys.get(&from).is_some_and(|key| signature.verify_basic(digest, key));
         if is_signed { Ok(()) } else { Err(Cause::Unsigned) }
@@ -138,10 +139,11 @@ impl CeremonyKeys {
 
 impl Justifications {
     pub(super) fn by_member(&self) -> RevealedShares {
-        self.justifications.iter().map(|shown| (shown.member, shown.share)).collect()
+        self.justifications.iter().map(|revealed| (revealed.member, revealed.share)).collect()
     }
 }
 
+/// Validates a dealer's message, and extracts the commitment and our share.
 fn read_deals(
     (plan, ceremony_keys, validator): (&Plan, &CeremonyKeys, u32),
     from: PeerIndex,
@@ -149,13 +151,15 @@ fn read_deals(
 ) -> Result<ReceivedDeal, Cause> {
     let mut members: Vec<u32> = deals.deals.iter().map(|deal| deal.member).collect();
     members.sort_unstable();
-    let are_members = members.last().is_none_or(|last| *last < plan.members().len() as u32)
-        && members.windows(2).all(|pair| pair[0] != pair[1]);
-    if !plan.is_dealer(from) || deals.dealer != u32::from(from.0) || !are_members {
+    let are_in_range = members.last().is_none_or(|last| *last < plan.members().len() as u32);
+    let are_distinct = members.windows(2).all(|pair| pair[0] != pair[1]);
+    let is_from_dealer = plan.is_dealer(from) && deals.dealer == u32::from(from.0);
+    if !is_from_dealer || !are_in_range || !are_distinct {
         return Err(Cause::OperatorIndex);
     }
     check_length(validator, plan.threshold(), &deals.commitment)?;
     let commitment = read_commitment(validator, deals.commitment.iter().map(PublicKey::from_bytes))?;
+    // In a resharing, a dealer must distribute its old share. Any other secret would change the validator's key.
     if plan.old_share(from, validator).is_some_and(|share| share.0 != commitment.constant()) {
         return Err(Cause::OldShare(validator));
     }
@@ -175,18 +179,19 @@ fn own_share(
     ecies::decrypt(&deal.sealed, &ceremony_keys.own).filter(|share| commitment.confirms(own, share))
 }
 
-/// The dealers that the member accuses, including those it does not mention.
+/// Returns the dealers that the member accuses. A dealer counts as accused unless the member has approved it without also complaining.
 fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result<Vec<PeerIndex>, Cause> {
     let dealers = plan.dealers();
-    let is_known = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);
-    let is_own = plan.share_of(from).is_some() && responses.member == number(plan, from);
-    if !is_own || !responses.responses.iter().all(|response| is_known(response.dealer)) {
+    let is_dealer = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);
+    let names_sender = plan.share_of(from).is_some() && responses.member == number(plan, from);
+    if !names_sender || !responses.responses.iter().all(|response| is_dealer(response.dealer)) {
         return Err(Cause::OperatorIndex);
     }
-    let is_said = |dealer: PeerIndex, is_right: bool| {
+    let has_response = |dealer: PeerIndex, is_right: bool| {
         responses.responses.contains(&Response { dealer: dealer.0.into(), is_right })
     };
-    Ok(dealers.into_iter().filter(|dealer| !is_said(*dealer, true) || is_said(*dealer, false)).collect())
+    let is_approved = |dealer: PeerIndex| has_response(dealer, true) && !has_response(dealer, false);
+    Ok(dealers.into_iter().filter(|dealer| !is_approved(*dealer)).collect())
 }
 
 /// A member's number on the wire.

@@ -1,4 +1,4 @@
-//! The session binds a message to one ceremony and one of its validators. On the wire it is called nonce (docs/protocol/wire.md
+//! The session hash binds a message to one ceremony and one validator. The wire format calls this hash the nonce (docs/protocol/wire.md
 //! 6.5).
 
 use bls::PublicKey;
@@ -7,7 +7,7 @@ use qbft::PeerIndex;
 
 use crate::Digest;
 
-/// The hash of the validator's number and all operators' keys for the ceremony, by ascending operator.
+/// Returns the SSZ hash of the validator's number and all operators' ephemeral keys. `keys` must be sorted by operator.
 pub(super) fn session<'a>(
     validator: u32,
     keys: impl ExactSizeIterator<Item = (PeerIndex, &'a PublicKey)>,

@@ -25,7 +25,7 @@ use super::{OldCluster, Plan, Purpose, nodes};
 /// A running cluster, as one node knows it.
 #[derive(Clone, Debug)]
 pub struct RunningCluster {
-    /// Its lock. The caller has verified it, or trusts it.
+    /// The cluster's current lock. The caller must have verified the lock, or trust it.
     pub lock: Lock,
     /// This node's share of each validator, in the lock's order; empty if the node joins.
     pub shares: Vec<SecretKey>,
@@ -48,9 +48,9 @@ pub enum Change {
     RemoveOperators {
         /// The operators that leave.
         leaving: Vec<PeerIndex>,
-        /// Those of them that take part, because the remaining operators hold too few shares.
+        /// The leaving operators that still take part, because the remaining operators hold too few shares.
         helping: Vec<PeerIndex>,
-        /// How many shares make a signature in the new cluster. `None` is the quorum of the remaining operators.
+        /// The signing threshold of the new cluster. `None` selects the quorum of the remaining operators.
         threshold: Option<u8>,
     },
     /// Replace an operator, which does not take part.
@@ -65,7 +65,7 @@ pub enum Change {
 /// Which programs take part in a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
-    /// Phalanx only: the ledgers agree on a handover, and several validators are worked on at the same time.
+    /// Only Phalanx nodes take part. They agree on a last epoch for the old shares, and process several validators at a time.
     PhalanxOnly,
     /// Phalanx and Charon: only messages that Charon knows are used.
     WithCharon,
@@ -89,7 +89,7 @@ pub enum ChangeError {
     /// The change names no operator or validator.
     #[error("nothing would change: name at least one operator or validator")]
     Nothing,
-    /// Too few old shares for the key.
+    /// The participants hold fewer old shares than the old threshold.
     #[error(
         "{present} operators with old shares take part, but {needed} are needed: let leaving operators help"
     )]
@@ -108,10 +108,10 @@ pub enum ChangeError {
         threshold: u8,
         /// The remaining operators.
         operators: usize,
-        /// Their quorum.
+        /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
     },
-    /// Charon keeps the threshold when operators are added.
+    /// The added operators need a higher threshold, but Charon cannot raise the threshold.
     #[error(
         "{operators} operators need a threshold of {minimum}, which Charon nodes do not raise when operators are added; \
          run the change among Phalanx nodes"
@@ -119,13 +119,13 @@ pub enum ChangeError {
     KeptThreshold {
         /// All operators after the change.
         operators: usize,
-        /// Their quorum.
+        /// The quorum of these operators, which is the lowest safe threshold.
         minimum: usize,
     },
     /// A removal names every operator.
     #[error("no operator would remain. To end the cluster, exit its validators or use `phalanx combine`")]
     NoOperator,
-    /// A single operator's share is the whole key, so a ceremony could not make it worthless.
+    /// The cluster has a single operator. That operator's share is the whole key, so resharing cannot invalidate the share.
     #[error(
         "this cluster has a single operator, whose key shares are the validators' whole keys and cannot be renewed. Add a second \
          operator first"
@@ -137,7 +137,7 @@ pub enum ChangeError {
 }
 
 impl Change {
-    /// The definition of the new lock, if Phalanx nodes make this change, and the operators whose old shares take part.
+    /// Returns the new lock's definition, and the operators that would contribute old shares. Assumes that all nodes run Phalanx.
     ///
     /// # Errors
     /// The change is impossible.
@@ -166,10 +166,13 @@ impl Plan {
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
         let dealers = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
-        let me = nodes.iter().find(|(_, node)| node.public_key == key.public_key()).map(|(peer, _)| *peer);
-        let me = me.ok_or_else(|| Error::NotAnOperator(key.public_key().to_string()))?;
+        let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
+        let Some((&me, _)) = own_node else {
+            return Err(Error::NotAnOperator(key.public_key().to_string()).into());
+        };
         let old_position = if joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
+        // A problem with this node's own shares is reported before a lack of dealers.
         dealers?;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
@@ -190,7 +193,7 @@ impl Plan {
     }
 }
 
-/// The operators after a change.
+/// The definition that a change produces, and the operators' roles in its ceremony.
 struct Outcome {
     new_definition: Definition,
     nodes: BTreeMap<PeerIndex, Operator>,
@@ -199,16 +202,17 @@ struct Outcome {
 }
 
 impl Outcome {
-    /// The operators that take part with old shares, of which `needed` make the key.
+    /// Returns the participants that hold old shares. Fails if there are fewer than `needed`, the old threshold.
     fn dealers(&self, needed: u8) -> Result<Vec<PeerIndex>, ChangeError> {
         let dealers: Vec<_> =
             self.nodes.keys().copied().filter(|peer| !self.joining.contains(peer)).collect();
-        match dealers.len() {
-            present if present < usize::from(needed) => Err(ChangeError::TooFewShares { present, needed }),
-            _ => Ok(dealers),
+        if dealers.len() < usize::from(needed) {
+            return Err(ChangeError::TooFewShares { present: dealers.len(), needed });
         }
+        Ok(dealers)
     }
 
+    /// Applies `change` to the definition `before`, whose signing threshold is `threshold`.
     fn of(
         before: &Definition,
         change: &Change,
@@ -220,19 +224,21 @@ impl Outcome {
         match change {
             Change::Reshare => {}
             Change::AddValidators(addresses) => add_validators(&mut new_definition, addresses)?,
-            Change::AddOperators(records) if records.is_empty() => return Err(ChangeError::Nothing),
-            Change::AddOperators(records) if count + records.len() > usize::from(u8::MAX) => {
-                return Err(Error::NodeCount(count + records.len()).into());
+            Change::AddOperators(enrs) if enrs.is_empty() => return Err(ChangeError::Nothing),
+            Change::AddOperators(enrs) if count + enrs.len() > usize::from(u8::MAX) => {
+                return Err(Error::NodeCount(count + enrs.len()).into());
             }
-            Change::AddOperators(records) => {
-                joining = (count..count + records.len()).map(|position| PeerIndex(position as u8)).collect();
-                new_definition.operators.extend(records.iter().map(entry));
+            Change::AddOperators(enrs) => {
+                joining = (count..count + enrs.len()).map(|position| PeerIndex(position as u8)).collect();
+                new_definition.operators.extend(enrs.iter().map(operator_entry));
                 new_definition.threshold =
-                    threshold_with_more(new_definition.operators.len(), threshold, compatibility)?.into();
+                    threshold_after_adding(new_definition.operators.len(), threshold, compatibility)?.into();
             }
-            Change::ReplaceOperator { leaving, joining: record } => {
-                let place = new_definition.operators.get_mut(usize::from(leaving.0));
-                *place.ok_or(ChangeError::NoSuchOperator(*leaving))? = entry(record);
+            Change::ReplaceOperator { leaving, joining: enr } => {
+                let Some(operator) = new_definition.operators.get_mut(usize::from(leaving.0)) else {
+                    return Err(ChangeError::NoSuchOperator(*leaving));
+                };
+                *operator = operator_entry(enr);
                 joining = vec![*leaving];
             }
             Change::RemoveOperators { leaving, helping, threshold } => {
@@ -242,20 +248,21 @@ impl Outcome {
         if new_definition.operators.len() == 1 {
             return Err(ChangeError::SingleOperator);
         }
-        let new_definition = finished(new_definition)?;
+        let new_definition = finalize_definition(new_definition)?;
         let nodes = nodes(&new_definition)?;
         let members = nodes.keys().copied().collect();
         Ok(Outcome { new_definition, nodes, joining, members })
     }
 
+    /// Removes the `leaving` operators from the definition. The `helping` operators still take part in the ceremony.
     fn of_removal(
         before: &Definition,
         (leaving, helping): (&[PeerIndex], &[PeerIndex]),
         threshold: Option<u8>,
     ) -> Result<Outcome, ChangeError> {
         let mut nodes = nodes(before)?;
-        if let Some(new_operator) = leaving.iter().chain(helping).find(|peer| !nodes.contains_key(peer)) {
-            return Err(ChangeError::NoSuchOperator(*new_operator));
+        if let Some(unknown) = leaving.iter().chain(helping).find(|peer| !nodes.contains_key(peer)) {
+            return Err(ChangeError::NoSuchOperator(*unknown));
         }
         let members: Vec<PeerIndex> = nodes.keys().copied().filter(|peer| !leaving.contains(peer)).collect();
         if leaving.is_empty() {
@@ -268,26 +275,35 @@ impl Outcome {
         let mut new_definition = before.clone();
         new_definition.operators =
             members.iter().map(|peer| before.operators[usize::from(peer.0)].clone()).collect();
-        new_definition.threshold = threshold_with_fewer(members.len(), threshold)?.into();
-        Ok(Outcome { new_definition: finished(new_definition)?, nodes, joining: Vec::new(), members })
+        new_definition.threshold = threshold_after_removing(members.len(), threshold)?.into();
+        Ok(Outcome {
+            new_definition: finalize_definition(new_definition)?,
+            nodes,
+            joining: Vec::new(),
+            members,
+        })
     }
 }
 
-/// The threshold stays if it is at least the quorum. If it is lower, Phalanx raises it, and Charon cannot.
-fn threshold_with_more(
+/// Returns the threshold after operators are added. A threshold below the new quorum is raised to the quorum. That fails with Charon nodes,
+/// which cannot raise the threshold.
+fn threshold_after_adding(
     operators: usize,
     threshold: u8,
     compatibility: Compatibility,
 ) -> Result<u8, ChangeError> {
     let minimum = minimum_threshold(operators);
-    match (usize::from(threshold) < minimum, compatibility) {
-        (false, _) => Ok(threshold),
-        (true, Compatibility::PhalanxOnly) => Ok(u8::try_from(minimum).unwrap_or(u8::MAX)),
-        (true, Compatibility::WithCharon) => Err(ChangeError::KeptThreshold { operators, minimum }),
+    if usize::from(threshold) >= minimum {
+        return Ok(threshold);
+    }
+    match compatibility {
+        Compatibility::PhalanxOnly => Ok(u8::try_from(minimum).unwrap_or(u8::MAX)),
+        Compatibility::WithCharon => Err(ChangeError::KeptThreshold { operators, minimum }),
     }
 }
 
-fn threshold_with_fewer(operators: usize, threshold: Option<u8>) -> Result<u8, ChangeError> {
+/// Returns the threshold after operators are removed. A requested threshold must be at least the quorum, and below the number of operators.
+fn threshold_after_removing(operators: usize, threshold: Option<u8>) -> Result<u8, ChangeError> {
     let minimum = minimum_threshold(operators);
     match threshold {
         None => Ok(minimum as u8),
@@ -307,9 +323,10 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     Ok(())
 }
 
-/// The definition as the new lock has it, if a node's start accepts it. The wallets signed the earlier definition, so only the
-/// nodes' records remain.
-fn finished(mut definition: Definition) -> Result<Definition, ChangeError> {
+/// Prepares a changed definition for the new lock, and checks it as a starting node would.
+///
+/// The wallets' signatures covered the old definition, so they are removed. Each operator's entry keeps only its ENR.
+fn finalize_definition(mut definition: Definition) -> Result<Definition, ChangeError> {
     definition.creator = Creator::default();
     for operator in &mut definition.operators {
         *operator = OperatorEntry { enr: std::mem::take(&mut operator.enr), ..OperatorEntry::default() };
@@ -320,11 +337,11 @@ fn finished(mut definition: Definition) -> Result<Definition, ChangeError> {
     Ok(definition)
 }
 
-fn entry(record: &Enr) -> OperatorEntry {
-    OperatorEntry { enr: record.to_string(), ..OperatorEntry::default() }
+fn operator_entry(enr: &Enr) -> OperatorEntry {
+    OperatorEntry { enr: enr.to_string(), ..OperatorEntry::default() }
 }
 
-/// Whether these are the node's shares according to the lock; a node that joins has none.
+/// Checks that `shares` are this node's shares according to the lock. `me` is `None` for a joining node, which must have no shares.
 fn check_shares(
     keys: &[ValidatorKeys],
     shares: &[SecretKey],
@@ -335,6 +352,6 @@ fn check_shares(
     };
     let is_mine =
         |(keys, share): (&ValidatorKeys, &SecretKey)| keys.shares[usize::from(me.0)].0 == share.public_key();
-    let fits = keys.len() == shares.len() && keys.iter().zip(shares).all(is_mine);
-    if fits { Ok(()) } else { Err(ChangeError::Shares(keys.len())) }
+    let all_match = keys.len() == shares.len() && keys.iter().zip(shares).all(is_mine);
+    if all_match { Ok(()) } else { Err(ChangeError::Shares(keys.len())) }
 }
