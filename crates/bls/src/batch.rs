@@ -29,34 +29,39 @@ pub struct Claim<'a> {
     pub signature: &'a [u8; 96],
 }
 
-/// The valid signatures, each at its claim's position. An invalid one costs extra work but does not affect the others.
+/// Verifies many signatures together. Returns the decoded signature for each valid claim, and `None` for each invalid claim.
 ///
-/// Claims with the same root share two pairings among all of them, each further root adds one. `seed` is 32
-/// bytes from a source of cryptographic randomness, new for every call: an attacker who can predict it can make two
-/// invalid signatures cancel out.
+/// Claims with one signing root need two pairings in total, and each further root adds one pairing. `seed` must be fresh cryptographic
+/// randomness for every call. An attacker who can predict the seed can make two invalid signatures cancel out.
 pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signature>> {
-    verify_batch_with_hashes(claims, seed).into_iter().map(|valid| Some(valid?.0)).collect()
+    let results = verify_batch_with_hashes(claims, seed);
+    results.into_iter().map(|result| result.map(|(signature, _)| signature)).collect()
 }
 
-/// [`verify_batch`], and with each valid signature the hash of its root, which a later combination need not compute again.
+/// Works like [`verify_batch`], but also returns each valid claim's root hashed to the curve. A later combination can reuse that point.
 pub fn verify_batch_with_hashes(
     claims: &[Claim<'_>],
     seed: [u8; 32],
 ) -> Vec<Option<(Signature, HashedMessage)>> {
     let mut verifier = Verifier::new(Some(Coefficients::new(seed)));
-    let entries: Vec<Option<Entry>> = claims
-        .iter()
-        .map(|claim| {
-            let signature = min_pk::Signature::uncompress(claim.signature).ok()?;
-            let message = verifier.message(&claim.root);
-            (!is_identity(&signature)).then_some(Entry { key: claim.key.0, message, signature })
-        })
-        .collect();
-    let points: Vec<Entry> = entries.iter().flatten().copied().collect();
-    let mut verdicts = verifier.judge_unchecked(&points).into_iter();
-    let verified = |entry: Option<Entry>| {
-        let Entry { signature, message, .. } = entry?;
-        (verdicts.next()?).then(|| (Signature(signature), verifier.hash(message)))
-    };
-    entries.into_iter().map(verified).collect()
+    // Collect the claims whose signature is a point on the curve other than the identity.
+    let mut positions = Vec::with_capacity(claims.len());
+    let mut entries = Vec::with_capacity(claims.len());
+    for (position, claim) in claims.iter().enumerate() {
+        let Ok(signature) = min_pk::Signature::uncompress(claim.signature) else { continue };
+        let message = verifier.message(&claim.root);
+        if !is_identity(&signature) {
+            positions.push(position);
+            entries.push(Entry { key: claim.key.0, message, signature });
+        }
+    }
+
+    let are_valid = verifier.judge_unchecked(&entries);
+    let mut results = vec![None; claims.len()];
+    for (index, entry) in entries.iter().enumerate() {
+        if are_valid[index] {
+            results[positions[index]] = Some((Signature(entry.signature), verifier.hash(entry.message)));
+        }
+    }
+    results
 }

@@ -1,4 +1,4 @@
-//! Combines partial signatures into a validator's, and names the shares with invalid ones.
+//! Combines partial signatures into a validator's signature, and identifies the shares that sent invalid partial signatures.
 
 mod search;
 mod task;
@@ -19,13 +19,13 @@ use task::{PartialStatus, Task};
 pub struct Item<'a> {
     /// The validator's key.
     pub key: &'a GroupPublicKey,
-    /// The keys of its shares, in order from share 1.
+    /// The public keys of the validator's shares, in order from share 1.
     pub shares: &'a [SharePublicKey],
     /// The signing root.
     pub root: [u8; 32],
-    /// The hash of the root, if it is at hand.
+    /// The signing root hashed to the curve, if the caller has already computed that point.
     pub hashed: Option<&'a HashedMessage>,
-    /// The partial signatures, in any order. A share may have several; the valid one counts.
+    /// The partial signatures, in any order. If a share has several partial signatures, the valid signature is used.
     pub partials: &'a [PartialSignature],
 }
 
@@ -34,17 +34,17 @@ pub struct Item<'a> {
 pub struct Outcome {
     /// The validator's signature, verified.
     pub signature: Result<GroupSignature, NotEnough>,
-    /// Shares with an invalid partial signature, rising. Partials that were not needed are checked only after a
-    /// failure.
+    /// The shares with an invalid partial signature, in ascending order. Unused partial signatures are checked only if the first
+    /// combination fails.
     pub culprits: Vec<ShareIndex>,
-    /// Pairing checks that this item's signatures went through, alone or with others: 1 when all is well.
+    /// The number of pairing checks that included this item's signatures. The number is 1 if the first combination was valid.
     pub checks: usize,
 }
 
-/// Too few partial signatures to make a validator's.
+/// There are too few valid partial signatures to form the validator's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct NotEnough {
-    /// Shares with a partial signature not found wrong.
+    /// The number of shares that have a partial signature not known to be invalid.
     pub usable: u8,
     /// Shares needed.
     pub needed: u8,
@@ -55,18 +55,18 @@ impl fmt::Display for NotEnough {
         if self.usable < self.needed {
             write!(f, "{} usable partial signatures, {} needed: wait for more", self.usable, self.needed)
         } else {
-            // Each is valid for its share's key, but together they do not sign for the group.
+            // Each partial signature is valid for its share's key, but their combination is invalid for the group key.
             f.write_str("the share keys are not shares of the group key: check the cluster lock")
         }
     }
 }
 
-/// Combines many validators' partial signatures of one duty, each over its own root or all over the same.
+/// Combines the partial signatures of many validators. The items may have the same signing root or different roots.
 ///
-/// Combines the cheapest `threshold` of each item without a check, and verifies all results together. If that fails,
-/// finds the invalid partials share by share, and combines again without them. An item with enough valid partials
-/// always gets its signature. `seed` is 32 bytes from a
-/// source of cryptographic randomness, new for every call.
+/// First combines `threshold` unverified partial signatures per item, and verifies all results in one batch. If that check fails, finds the
+/// invalid partial signatures and combines again without them. An item with enough valid partial signatures always gets its signature.
+///
+/// `seed` must be fresh cryptographic randomness for every call.
 ///
 /// # Panics
 /// If the threshold is zero.
@@ -93,23 +93,23 @@ pub fn combine(
     message: &[u8],
     partials: &[PartialSignature],
 ) -> Outcome {
-    // Nothing is verified jointly with anything else here, so no randomness is needed.
+    // A single validator's signatures are verified one by one, so the verifier needs no random coefficients.
     let mut verifier = Verifier::new(None);
     let task = Task::new(key, shares, verifier.message(message), partials);
     let mut outcomes = Combination::new(threshold, vec![task], verifier).finish();
     outcomes.remove(0)
 }
 
-/// The work on one batch.
+/// The state of combining one batch of items.
 struct Combination<'a> {
     threshold: u8,
     tasks: Vec<Task<'a>>,
     verifier: Verifier<'a>,
-    /// The cheapest quorum by shares at hand: mostly the same for the whole batch.
+    /// A cache of the cheapest quorum for each set of available shares. Most items of a batch have the same set.
     quorums: BTreeMap<Vec<ShareIndex>, Option<Quorum>>,
 }
 
-/// A signature that was combined, and the task it is for.
+/// A combined signature that is not yet verified, with the index of its task.
 struct Candidate {
     task: usize,
     signature: min_pk::Signature,
@@ -122,42 +122,46 @@ impl<'a> Combination<'a> {
     }
 
     fn finish(mut self) -> Vec<Outcome> {
-        let failed = self.combine_on_trust();
+        let failed = self.combine_optimistically();
         if !failed.is_empty() {
             self.search(&failed);
         }
         self.tasks.into_iter().map(|task| task.outcome(self.threshold)).collect()
     }
 
-    /// Combines unchecked partials and verifies the results. Returns the tasks for which that failed, without
-    /// those with too few partials.
-    fn combine_on_trust(&mut self) -> Vec<usize> {
-        let all: Vec<usize> = (0..self.tasks.len()).collect();
-        let mut sound = self.candidates(&all, PartialStatus::Untested);
+    /// Combines the partial signatures without verifying them, and then verifies the results in one batch.
+    ///
+    /// Returns the tasks that need a search for invalid partial signatures. Tasks with too few partial signatures are not returned.
+    fn combine_optimistically(&mut self) -> Vec<usize> {
+        let all_tasks: Vec<usize> = (0..self.tasks.len()).collect();
+        let mut candidates = self.candidates(&all_tasks, PartialStatus::Untested);
         let mut failed = Vec::new();
-        let entries: Vec<Entry> = sound.iter().map(|candidate| self.entry(candidate)).collect();
-        let hold = self.verifier.all_hold_unchecked(&entries).unwrap_or_else(|| {
-            (sound, failed) =
-                std::mem::take(&mut sound).into_iter().partition(|candidate| is_sound(&candidate.signature));
-            let entries: Vec<Entry> =
-                entries.into_iter().filter(|entry| is_sound(&entry.signature)).collect();
-            self.verifier.all_hold(&entries)
-        });
-        for candidate in &sound {
+        let mut entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
+        let are_valid = match self.verifier.all_hold_unchecked(&entries) {
+            Some(are_valid) => are_valid,
+            None => {
+                // At least one result is the identity or outside the subgroup. Set those results aside, and verify the rest.
+                (candidates, failed) =
+                    candidates.into_iter().partition(|candidate| is_sound(&candidate.signature));
+                entries.retain(|entry| is_sound(&entry.signature));
+                self.verifier.all_hold(&entries)
+            }
+        };
+        for candidate in &candidates {
             self.tasks[candidate.task].checks += 1;
-            if hold {
+            if are_valid {
                 self.tasks[candidate.task].settle(candidate.signature);
             }
         }
-        if !hold {
-            failed.extend(sound);
+        if !are_valid {
+            failed.extend(candidates);
         }
         failed.iter().map(|candidate| candidate.task).collect()
     }
 
-    /// Combines the partials with that status, for the tasks that have enough of them.
+    /// Combines each task's partial signatures that have `status`. Skips the tasks that have fewer than the threshold.
     fn candidates(&mut self, tasks: &[usize], status: PartialStatus) -> Vec<Candidate> {
-        let mut able = Vec::with_capacity(tasks.len());
+        let mut combined_tasks = Vec::with_capacity(tasks.len());
         let mut sums = Vec::with_capacity(tasks.len());
         for index in tasks {
             let task = &self.tasks[*index];
@@ -169,13 +173,14 @@ impl<'a> Combination<'a> {
                 .or_insert_with_key(|available| Quorum::cheapest(threshold, available));
             if let Some(quorum) = quorum {
                 sums.push(task.interpolate(quorum, status));
-                able.push(*index);
+                combined_tasks.push(*index);
             }
         }
         if sums.is_empty() {
             return Vec::new();
         }
-        able.into_iter()
+        combined_tasks
+            .into_iter()
             .zip(G2::to_affine(&sums))
             .map(|(task, point)| Candidate { task, signature: point.into() })
             .collect()

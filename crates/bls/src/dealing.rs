@@ -1,7 +1,7 @@
 //! One dealer's part of a distributed key: a secret polynomial, and its public commitment.
 //!
-//! The group's key is the sum of all dealers' polynomials at 0, and a member's share the sum of them at its number
-//! (Pedersen 1991). Each dealer commits to its coefficients (Feldman 1987), so that a wrong share is noticed.
+//! The group's secret key is the sum of all dealers' polynomials at 0. A member's share is the sum of these polynomials at the member's
+//! number (Pedersen 1991). Each dealer commits to its coefficients (Feldman 1987), so a member can detect a wrong share.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl Polynomial {
         Polynomial::through(&SecretKey::random(randomness)?, threshold, randomness)
     }
 
-    /// A polynomial whose value at 0 is the secret; its other coefficients are drawn from `randomness`.
+    /// Creates a polynomial whose value at 0 is `secret`. The other coefficients are drawn from `randomness`.
     ///
     /// # Errors
     /// [`Error::Randomness`]: `randomness` is broken.
@@ -40,18 +40,18 @@ impl Polynomial {
         Ok(Polynomial(coefficients))
     }
 
-    /// The share of the member with that number: the value there, by Horner's rule.
+    /// Returns a member's share, which is the polynomial's value at the share number. Uses Horner's rule.
     ///
     /// # Errors
     /// [`Error::Randomness`]: the share is zero, so the polynomial's randomness was broken.
     pub fn share(&self, share: ShareIndex) -> Result<SecretKey, Error> {
-        let place = Scalar::from_u64(share.number().into());
+        let x = Scalar::from_u64(share.number().into());
         let value = self
             .0
             .iter()
             .rev()
-            .fold(Scalar::from_u64(0), |value, coefficient| value.multiply(&place).add(coefficient));
-        // A share of zero is as secret as any other, but cannot sign. It never occurs by chance.
+            .fold(Scalar::from_u64(0), |value, coefficient| value.multiply(&x).add(coefficient));
+        // Zero is not a valid secret key. A zero share never occurs by chance, so the randomness must be broken.
         SecretKey::from_scalar(&value).map_err(|_| Error::Randomness)
     }
 
@@ -65,7 +65,7 @@ impl Polynomial {
         PublicKey::all_from_projective(&points).map(Commitment)
     }
 
-    /// The value at 0: the dealer's part of the group's key.
+    /// Returns the polynomial's value at 0, which is the dealer's contribution to the group's secret key.
     pub(crate) fn secret(&self) -> &Scalar {
         &self.0[0]
     }
@@ -77,12 +77,12 @@ impl fmt::Debug for Polynomial {
     }
 }
 
-/// The public side of a polynomial, or of a sum of several: one point for each coefficient, at least one.
+/// A Feldman commitment to a polynomial: one public key for each coefficient. A commitment has at least one point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commitment(Vec<PublicKey>);
 
 impl Commitment {
-    /// A commitment as a dealer sent it.
+    /// Creates a commitment from the points that a dealer has sent.
     ///
     /// # Errors
     /// [`Error::Empty`]: there are no points; the dealer is at fault.
@@ -90,65 +90,66 @@ impl Commitment {
         if points.is_empty() { Err(Error::Empty) } else { Ok(Commitment(points)) }
     }
 
-    /// The points, the constant coefficient's first.
+    /// Returns the points, starting with the point of the constant coefficient.
     pub fn points(&self) -> &[PublicKey] {
         &self.0
     }
 
-    /// The public key to the value at 0.
+    /// Returns the public key of the polynomial's value at 0.
     pub fn constant(&self) -> PublicKey {
         self.0[0]
     }
 
-    /// The public key to the value at a member's number: that of its share.
+    /// Returns the public key of a member's share, by evaluating the commitment at the share number.
     ///
     /// # Errors
-    /// [`Error::PublicKey`]: the share is zero. Chance never does that, but a dealer can.
+    /// [`Error::PublicKey`]: the share is zero. This never happens by chance, but a malicious dealer can cause it.
     pub fn share_key(&self, share: ShareIndex) -> Result<SharePublicKey, Error> {
         let points: Vec<_> = self.0.iter().map(|point| point.0.into()).collect();
         let value = Lagrange::of_coefficients(share.number(), points.len()).interpolate::<G1>(&points);
         PublicKey::from_projective(&value).map(SharePublicKey)
     }
 
-    /// Whether the secret is this polynomial's value at the member's number.
+    /// Whether `secret` is the committed polynomial's value at the share number.
     #[must_use]
     pub fn confirms(&self, share: ShareIndex, secret: &SecretKey) -> bool {
         self.share_key(share).is_ok_and(|key| key.0 == secret.public_key())
     }
 
-    /// The commitment to the sum of the polynomials. All must have as many coefficients.
+    /// Returns the commitment to the sum of the polynomials. Panics unless all commitments have the same length.
     ///
     /// # Errors
-    /// [`Error::Empty`]: there are none. [`Error::PublicKey`]: points cancel each other out; a dealer is at fault.
+    /// [`Error::Empty`]: `commitments` is empty. [`Error::PublicKey`]: points cancel each other out, so a dealer is at fault.
     pub fn sum(commitments: &[&Commitment]) -> Result<Commitment, Error> {
         let (first, rest) = commitments.split_first().ok_or(Error::Empty)?;
-        let coefficient = |position: usize| {
+        let sum_coefficient = |position: usize| {
             let start = G1::add(&Default::default(), &first.0[position].0.into());
             let points = rest.iter().map(|commitment| commitment.0[position].0.into());
             points.fold(start, |sum, point| G1::add(&sum, &point))
         };
         assert!(rest.iter().all(|other| other.0.len() == first.0.len()), "commitments of one length");
-        let sums: Vec<_> = (0..first.0.len()).map(coefficient).collect();
+        let sums: Vec<_> = (0..first.0.len()).map(sum_coefficient).collect();
         PublicKey::all_from_projective(&sums).map(Commitment)
     }
 
-    /// The commitment to the new polynomial when old members split their shares again: their polynomials
-    /// interpolated at 0, coefficient by coefficient. `dealt` has a threshold of different members, and all must have
-    /// the same number of coefficients.
+    /// Returns the commitment to the new polynomial of a resharing. Each coefficient is interpolated at 0 from the old members'
+    /// commitments.
+    ///
+    /// `dealt` must hold the commitments of a threshold of different members, and these commitments must have the same length.
     ///
     /// # Errors
-    /// Those of [`Commitment::sum`].
+    /// The same errors as for [`Commitment::sum`].
     pub fn interpolate(dealt: &[(ShareIndex, &Commitment)]) -> Result<Commitment, Error> {
         let (_, first) = dealt.first().ok_or(Error::Empty)?;
         assert!(dealt.iter().all(|(_, other)| other.0.len() == first.0.len()), "commitments of one length");
-        let places: Vec<u8> = dealt.iter().map(|(member, _)| member.number()).collect();
-        let lagrange = Lagrange::new(0, &places);
-        let coefficient = |position: usize| {
+        let share_numbers: Vec<u8> = dealt.iter().map(|(member, _)| member.number()).collect();
+        let lagrange = Lagrange::new(0, &share_numbers);
+        let interpolate_coefficient = |position: usize| {
             let points: Vec<_> =
                 dealt.iter().map(|(_, commitment)| commitment.0[position].0.into()).collect();
             lagrange.interpolate::<G1>(&points)
         };
-        let points: Vec<_> = (0..first.0.len()).map(coefficient).collect();
+        let points: Vec<_> = (0..first.0.len()).map(interpolate_coefficient).collect();
         PublicKey::all_from_projective(&points).map(Commitment)
     }
 }

@@ -12,7 +12,7 @@ pub enum Error {
     /// The bytes are not a secret key.
     #[error("secret key is zero or not below the group order: check the keystore it came from")]
     SecretKey,
-    /// The randomness gave a zero secret. By chance that happens once in 2²⁵⁵ draws.
+    /// The source of randomness produced a zero secret. By chance, this happens only once in 2²⁵⁵ draws.
     #[error("randomness gave a zero secret: the source is broken or its bytes were not filled in")]
     Randomness,
     /// The bytes are not a public key.
@@ -26,7 +26,7 @@ pub enum Error {
     Threshold {
         /// Shares needed to sign.
         threshold: u8,
-        /// Shares there are.
+        /// The total number of shares.
         shares: u8,
     },
     /// More shares than there are share numbers.
@@ -41,12 +41,12 @@ pub enum Error {
     /// The list is empty.
     #[error("nothing given to add up: at least one is needed")]
     Empty,
-    /// A share's key that does not fit the others: the lock file was made wrongly or altered.
+    /// A share's public key is inconsistent with the other shares. The lock file was created wrongly or has been altered.
     #[error(
         "public key of share {0} does not lie on the polynomial of the other shares: the sharing is broken"
     )]
     ForeignShare(ShareIndex),
-    /// Shares that belong together, but to another key.
+    /// The shares are consistent with each other, but do not interpolate to the group's public key.
     #[error("the shares do not make up the group's public key: they belong to another validator")]
     ForeignGroup,
 }
@@ -60,7 +60,7 @@ pub enum Defect {
     Curve,
     /// On the curve, but outside the group of prime order.
     Subgroup,
-    /// The identity, with which every signature would verify, or none.
+    /// The point is the identity, which is not valid as a key or as a signature.
     Identity,
 }
 

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::num::NonZeroU8;
 
-/// A share's x-coordinate, from 1. By convention of the cluster files it is the operator's position plus one.
+/// A share's x-coordinate on the polynomial, from 1. In the cluster files, this number is the operator's position plus one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShareIndex(NonZeroU8);
 
 impl ShareIndex {
-    /// The share of that number, if it is not zero.
+    /// Returns the index with this number, or `None` for zero.
     pub const fn new(number: u8) -> Option<ShareIndex> {
         match NonZeroU8::new(number) {
             Some(number) => Some(ShareIndex(number)),

@@ -1,9 +1,8 @@
-//! Lagrange interpolation: the value of a polynomial at one place from its values at others.
+//! Lagrange interpolation: computes a polynomial's value at one x-coordinate from its values at other x-coordinates, called *places*.
 //!
-//! The value at x is Σ λᵢ·yᵢ with λᵢ = Π_{j≠i} (x − xⱼ)/(xᵢ − xⱼ). Shares are numbered 1, 2, 3 …, so the λᵢ
-//! are fractions of small integers. Brought to their common denominator they cost a few point additions
-//! instead of one multiplication by 255 bits each, and a single one by 1/denominator is left, or none when
-//! that is 1.
+//! The value at x is Σ λᵢ·yᵢ with λᵢ = Π_{j≠i} (x − xⱼ)/(xᵢ − xⱼ). Shares are numbered 1, 2, 3 …, so the weights λᵢ are fractions of small
+//! integers. Over a common denominator, each weight costs a few point additions instead of a 255-bit multiplication. Only one full
+//! multiplication remains, by 1/denominator, and it is skipped if the denominator is 1.
 
 use std::iter::successors;
 
@@ -11,23 +10,22 @@ use crate::ShareIndex;
 use crate::native::Scalar;
 use crate::native::points::{Curve, SCALAR_BITS};
 
-/// The point additions one multiplication by 1/denominator is worth, measured.
+/// The measured cost of one multiplication by 1/denominator, in point additions.
 const DIVISION_COST: u32 = 200;
 
-/// Subsets looked at before the best so far is taken. All there are up to 13 shares, where one without a
-/// division does not come first.
+/// The maximum number of subsets that the search for the cheapest quorum tries before it takes the best subset so far.
 const MAX_SUBSETS: usize = 256;
 
-/// How to interpolate from one set of shares to one place.
+/// Precomputed weights that interpolate from a fixed set of shares to one x-coordinate.
 pub(crate) enum Lagrange {
     /// λᵢ = weightᵢ / denominator.
     Small { weights: Vec<i64>, denominator: i64 },
-    /// λᵢ modulo r, for sets whose integers grow too large.
+    /// The weights λᵢ modulo the group order, for sets whose integer weights would be too large.
     Wide { weights: Vec<Scalar> },
 }
 
 impl Lagrange {
-    /// From values at `places`, all different, to the value at `target`.
+    /// Computes the weights that interpolate from the distinct x-coordinates `places` to the x-coordinate `target`.
     pub(crate) fn new(target: u8, places: &[u8]) -> Lagrange {
         match small_weights(target, places) {
             Some((weights, denominator)) => Lagrange::Small { weights, denominator },
@@ -35,21 +33,23 @@ impl Lagrange {
         }
     }
 
-    /// From a polynomial's `count` coefficients, lowest first, to its value at `place`: the weights are powers.
+    /// Computes the weights that evaluate a polynomial at `place` from its `count` coefficients. The weights are 1, `place`, `place`², and
+    /// so on.
     pub(crate) fn of_coefficients(place: u8, count: usize) -> Lagrange {
-        let power = |weight: &i64| {
+        let next_power = |weight: &i64| {
             weight.checked_mul(place.into()).filter(|next| next.unsigned_abs() < Digits::LIMIT)
         };
-        let weights: Vec<i64> = successors(Some(1), power).take(count).collect();
+        let weights: Vec<i64> = successors(Some(1), next_power).take(count).collect();
         if weights.len() == count {
             return Lagrange::Small { weights, denominator: 1 };
         }
+        // The powers are too large for 64 bits, so compute them modulo the group order.
         let base = Scalar::from_u64(place.into());
         let weights = successors(Some(Scalar::from_u64(1)), |weight| Some(weight.multiply(&base)));
         Lagrange::Wide { weights: weights.take(count).collect() }
     }
 
-    /// The value at the target, `points` being the values at the places.
+    /// Returns the polynomial's value at the target, given its values `points` at the places.
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
@@ -60,8 +60,9 @@ impl Lagrange {
         }
     }
 
-    /// Whether `claimed` is the value at the target. Never divides, so it is cheaper than to interpolate.
+    /// Whether `claimed` is the polynomial's value at the target. This check needs no division, so it is cheaper than interpolating.
     pub(crate) fn passes_through<C: Curve>(&self, points: &[C::Affine], claimed: &C::Affine) -> bool {
+        // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. Wide weights have the denominator 1.
         let mut points = points.to_vec();
         points.push(*claimed);
         let difference = match self {
@@ -79,7 +80,7 @@ impl Lagrange {
         C::is_identity(&difference)
     }
 
-    /// What interpolating costs, in point additions.
+    /// Returns the estimated cost of an interpolation, in point additions.
     pub(crate) fn cost(&self) -> u32 {
         match self {
             Lagrange::Small { weights, denominator } => {
@@ -93,16 +94,17 @@ impl Lagrange {
     }
 }
 
-/// The shares to combine, and how: the value at 0 from theirs.
+/// A threshold of shares, with the weights that interpolate their values to x = 0.
 pub(crate) struct Quorum {
     pub(crate) shares: Vec<ShareIndex>,
     pub(crate) lagrange: Lagrange,
 }
 
 impl Quorum {
-    /// The cheapest `threshold` of the shares at hand, which are all different; none if there are fewer.
+    /// Picks the `threshold` shares that are cheapest to interpolate. Returns `None` if `available` has too few shares, which must be
+    /// distinct.
     ///
-    /// Stops at the first set without a division: others could save a few additions more, less than looking.
+    /// The search stops at the first subset that needs no division, because searching further would cost more than it could save.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {
@@ -119,54 +121,58 @@ impl Quorum {
     }
 }
 
-/// The shares' places on the polynomial.
+/// Returns the shares' x-coordinates.
 pub(crate) fn numbers(shares: &[ShareIndex]) -> Vec<u8> {
     shares.iter().map(|share| share.number()).collect()
 }
 
-/// The λᵢ modulo r.
+/// Returns the Lagrange weights λᵢ modulo the group order.
 pub(crate) fn wide_weights(target: u8, places: &[u8]) -> Vec<Scalar> {
     places
         .iter()
         .map(|place| {
-            let mut above = Scalar::from_u64(1);
-            let mut below = Scalar::from_u64(1);
+            let mut numerator = Scalar::from_u64(1);
+            let mut denominator = Scalar::from_u64(1);
             for other in places.iter().filter(|other| *other != place) {
-                above = above.multiply(&Scalar::difference(target, *other));
-                below = below.multiply(&Scalar::difference(*place, *other));
+                numerator = numerator.multiply(&Scalar::difference(target, *other));
+                denominator = denominator.multiply(&Scalar::difference(*place, *other));
             }
-            above.multiply(&below.invert())
+            numerator.multiply(&denominator.invert())
         })
         .collect()
 }
 
-/// The λᵢ over their least common denominator, unless one of the integers leaves its range.
+/// Returns the Lagrange weights as integers over their least common denominator, or `None` if any integer is too large.
 fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
     let mut fractions = Vec::with_capacity(places.len());
-    let mut denominator: i64 = 1;
+    let mut common_denominator: i64 = 1;
     for place in places {
-        let (above, below) = fraction(target, *place, places)?;
-        denominator = denominator.checked_mul(below / greatest_common_divisor(denominator, below))?;
-        fractions.push((above, below));
+        let (numerator, denominator) = fraction(target, *place, places)?;
+        common_denominator = common_denominator
+            .checked_mul(denominator / greatest_common_divisor(common_denominator, denominator))?;
+        fractions.push((numerator, denominator));
     }
     let weights = fractions
         .into_iter()
-        .map(|(above, below)| above.checked_mul(denominator / below))
+        .map(|(numerator, denominator)| numerator.checked_mul(common_denominator / denominator))
         .collect::<Option<Vec<i64>>>()?;
     let in_range = |integer: &i64| integer.unsigned_abs() < Digits::LIMIT;
-    (weights.iter().all(in_range) && in_range(&denominator)).then_some((weights, denominator))
+    if !weights.iter().all(in_range) || !in_range(&common_denominator) {
+        return None;
+    }
+    Some((weights, common_denominator))
 }
 
-/// One λᵢ in lowest terms, the denominator positive.
+/// Returns the Lagrange weight of `place` as a reduced fraction with a positive denominator, or `None` on overflow.
 fn fraction(target: u8, place: u8, places: &[u8]) -> Option<(i64, i64)> {
-    let mut above: i64 = 1;
-    let mut below: i64 = 1;
+    let mut numerator: i64 = 1;
+    let mut denominator: i64 = 1;
     for other in places.iter().filter(|other| **other != place) {
-        above = above.checked_mul(i64::from(target) - i64::from(*other))?;
-        below = below.checked_mul(i64::from(place) - i64::from(*other))?;
+        numerator = numerator.checked_mul(i64::from(target) - i64::from(*other))?;
+        denominator = denominator.checked_mul(i64::from(place) - i64::from(*other))?;
     }
-    let divisor = greatest_common_divisor(above, below) * below.signum();
-    Some((above / divisor, below / divisor))
+    let divisor = greatest_common_divisor(numerator, denominator) * denominator.signum();
+    Some((numerator / divisor, denominator / divisor))
 }
 
 fn greatest_common_divisor(left: i64, right: i64) -> i64 {
@@ -177,7 +183,7 @@ fn greatest_common_divisor(left: i64, right: i64) -> i64 {
     left
 }
 
-/// Σ weightᵢ·pointᵢ, from the highest bit down, the doublings shared by all.
+/// Computes Σ weightᵢ·pointᵢ by double-and-add from the highest bit down. All terms share the doublings.
 fn sum<C: Curve>(weights: &[i64], points: &[C::Affine]) -> C::Projective {
     let terms: Vec<(Digits, C::Affine, C::Affine)> = weights
         .iter()
@@ -217,16 +223,17 @@ struct Digits {
 }
 
 impl Digits {
-    /// Sizes below this can be tripled without leaving 64 bits.
+    /// The bound on a weight's absolute value, below which three times the value still fits into 64 bits.
     const LIMIT: u64 = 1 << 62;
 
-    /// Binary, or the non-adjacent form (no two neighbouring digits set) where that sets fewer.
+    /// Converts an integer to signed digits. Uses the non-adjacent form (NAF) if it has fewer non-zero digits than plain binary.
     fn of(value: i64) -> Digits {
-        let size = value.unsigned_abs();
-        let carries = size ^ (3 * size);
-        let mut digits = Digits { plus: ((3 * size) & carries) >> 1, minus: (size & carries) >> 1 };
-        if digits.count() >= size.count_ones() {
-            digits = Digits { plus: size, minus: 0 };
+        let magnitude = value.unsigned_abs();
+        // For a number n, the NAF has its non-zero digits where n and 3n differ, shifted down by one bit.
+        let carries = magnitude ^ (3 * magnitude);
+        let mut digits = Digits { plus: ((3 * magnitude) & carries) >> 1, minus: (magnitude & carries) >> 1 };
+        if digits.count() >= magnitude.count_ones() {
+            digits = Digits { plus: magnitude, minus: 0 };
         }
         if value < 0 { Digits { plus: digits.minus, minus: digits.plus } } else { digits }
     }
@@ -240,16 +247,17 @@ impl Digits {
     }
 }
 
-/// All choices of `size` out of `all`, those of the first members first.
+/// An iterator over all subsets of one size, in lexicographic order.
 struct Subsets<'a> {
     all: &'a [ShareIndex],
-    /// Positions of the next choice, rising; none when there is none left.
+    /// The positions in `all` of the next subset, in ascending order. `None` after the last subset.
     next: Option<Vec<usize>>,
 }
 
 impl<'a> Subsets<'a> {
     fn new(size: usize, all: &'a [ShareIndex]) -> Subsets<'a> {
-        Subsets { all, next: (size <= all.len()).then(|| (0..size).collect()) }
+        let next = if size <= all.len() { Some((0..size).collect()) } else { None };
+        Subsets { all, next }
     }
 }
 
@@ -258,17 +266,18 @@ impl Iterator for Subsets<'_> {
 
     fn next(&mut self) -> Option<Vec<ShareIndex>> {
         let mut positions = self.next.take()?;
-        let choice = positions.iter().map(|position| self.all[*position]).collect();
-        let room = self.all.len() - positions.len();
-        // The last position that can still move up; all behind it follow right after it.
-        if let Some(moving) = (0..positions.len()).rev().find(|slot| positions[*slot] < slot + room) {
+        let subset = positions.iter().map(|position| self.all[*position]).collect();
+        let unchosen_count = self.all.len() - positions.len();
+        // Find the last position that can still increase. Increase it by one, and put all later positions directly after it.
+        if let Some(moving) = (0..positions.len()).rev().find(|slot| positions[*slot] < slot + unchosen_count)
+        {
             let start = positions[moving] + 1;
             for (step, position) in positions[moving..].iter_mut().enumerate() {
                 *position = start + step;
             }
             self.next = Some(positions);
         }
-        Some(choice)
+        Some(subset)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Threshold BLS12-381: shares, Lagrange interpolation, combination and batch verification.
+//! Threshold BLS signatures on BLS12-381. This crate splits a validator's key into shares, combines the shares' partial signatures, and
+//! verifies signatures in batches.
 //!
 //! ```text
 //!            split                     sign
@@ -20,10 +21,9 @@
 //! **Never here:** types of Ethereum (a root is 32 bytes), clocks, sockets, disks, threads, or a source of
 //! randomness: callers supply bytes or a seed.
 //!
-//! **Words.** A *share* is a value of a polynomial; its *index* the place, from 1. A *partial* signature is
-//! made with a share, a *group* signature belongs to the whole key, which no node has. The *threshold* is how many
-//! shares determine the key. A *quorum* is a set of that many. A *culprit* is a share with a wrong partial
-//! signature.
+//! **Terms.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made with a
+//! share. A *group* signature belongs to the whole key, which no node has. The *threshold* is the number of shares that determine the key,
+//! and a *quorum* is a set of that many shares. A *culprit* is a share with an invalid partial signature.
 //!
 //! Read next: `combine.rs` for batches, `combine/search.rs` for invalid signatures, `lagrange.rs` for the speed of
 //! combining, `batch/verifier.rs` for the equation of the check.

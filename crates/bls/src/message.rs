@@ -1,4 +1,4 @@
-//! Messages as points that are signed.
+//! Hashes messages to curve points, and signs the hashed messages.
 
 use std::fmt;
 
@@ -9,11 +9,13 @@ use crate::native::points::{self, Curve, G2};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{SecretKey, Signature};
 
-/// Keys from which on a table of the message's multiples pays.
+/// The number of keys at which precomputing a table of the message's multiples becomes faster than signing with each key alone.
 const MANY: usize = 20;
 
-/// A message hashed to a point of G2 (RFC 9380), which is half the work of signing it: for one message and many keys,
-/// or for a signer that verifies its own signature.
+/// A message hashed to a point of G2 (RFC 9380).
+///
+/// Hashing is half the work of signing. Keeping the point saves time when many keys sign one message, or a signer verifies its own
+/// signature.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct HashedMessage(pub(crate) blst_p2_affine);
 
@@ -23,14 +25,14 @@ impl HashedMessage {
         HashedMessage::each([message])[0]
     }
 
-    /// Hashes messages in their order, which costs a little less than for each alone.
+    /// Hashes several messages, in order. This is slightly faster than hashing each message alone.
     pub fn each<'a>(messages: impl IntoIterator<Item = &'a [u8]>) -> Vec<HashedMessage> {
         let hash = |message| points::hash_to_g2(message, DOMAIN_SEPARATION_TAG);
         let points: Vec<_> = messages.into_iter().map(hash).collect();
         G2::to_affine(&points).into_iter().map(HashedMessage).collect()
     }
 
-    /// The point, which is the message's signature by the key 1.
+    /// Returns the hashed point as a [`Signature`]. The point equals the message's signature by the secret key 1.
     pub fn to_point(&self) -> Signature {
         Signature(self.0.into())
     }
@@ -40,7 +42,8 @@ impl HashedMessage {
         HashedMessage(point.0.into())
     }
 
-    /// The signatures of many keys, in their order; each of a hundred costs a fifth of what it does alone.
+    /// Signs this message with each key, and returns the signatures in the keys' order. With a hundred keys, this is five times as fast as
+    /// signing separately.
     pub fn sign_with_all<'a>(&self, keys: impl ExactSizeIterator<Item = &'a SecretKey>) -> Vec<Signature> {
         if keys.len() < MANY {
             return sign_each(keys.map(|key| (key, self)));
@@ -50,15 +53,17 @@ impl HashedMessage {
     }
 }
 
-/// Each key's signature of its message, in their order: what [`SecretKey::sign`] makes of it, for a little less.
+/// Signs each message with its key, in order. The results equal those of [`SecretKey::sign`], but are slightly faster to compute.
 pub fn sign_each<'a>(signed: impl IntoIterator<Item = (&'a SecretKey, &'a HashedMessage)>) -> Vec<Signature> {
-    let sign = |(key, message): (&SecretKey, &HashedMessage)| {
-        G2::multiply(&G2::add(&blst_p2::default(), &message.0), &key.to_scalar())
-    };
-    to_signatures(&signed.into_iter().map(sign).collect::<Vec<_>>())
+    let mut points = Vec::new();
+    for (key, message) in signed {
+        let message_point = G2::add(&blst_p2::default(), &message.0);
+        points.push(G2::multiply(&message_point, &key.to_scalar()));
+    }
+    to_signatures(&points)
 }
 
-/// Points that are multiples of a message's by secrets. Neither is the identity.
+/// Converts points to signatures without checks. Each point must be a hashed message times a secret key, and so is not the identity.
 fn to_signatures(points: &[blst_p2]) -> Vec<Signature> {
     G2::to_affine(points).into_iter().map(|point| Signature(point.into())).collect()
 }

@@ -1,7 +1,8 @@
-//! The arithmetic blst offers only through its C interface: scalars here, points in [`points`], their coordinates in [`field`].
+//! Safe wrappers for the arithmetic that blst offers only through its C interface. Scalars are here, points in [`points`], and coordinates
+//! in [`field`].
 //!
-//! The one place of this crate with `unsafe`. Every function takes and returns plain values, so no caller can
-//! hand a bad pointer down; what blst asks of its arguments is said at each block.
+//! Only this module and its submodules use `unsafe` in this crate. Every function takes and returns plain values, so a caller cannot pass a
+//! bad pointer to blst.
 
 mod field;
 pub(crate) mod multiples;
@@ -14,8 +15,7 @@ use blst::{
 };
 use zeroize::Zeroize;
 
-/// An integer modulo the group order r. Operations take the same time for every value; erased when dropped,
-/// since it may be a secret.
+/// An integer modulo the group order r. Operations run in constant time. The value is erased when dropped, because it may be a secret.
 #[derive(Clone)]
 pub(crate) struct Scalar(blst_fr);
 
@@ -28,7 +28,7 @@ impl Scalar {
         Scalar(out)
     }
 
-    /// The difference of two small numbers, negative ones wrapped modulo r.
+    /// Returns `left − right` modulo the group order.
     pub(crate) fn difference(left: u8, right: u8) -> Scalar {
         Scalar::from_u64(left.into()).subtract(&Scalar::from_u64(right.into()))
     }
@@ -68,7 +68,7 @@ impl Scalar {
         Scalar(out)
     }
 
-    /// One over this. Zero, which has no inverse, stays zero.
+    /// Returns the multiplicative inverse, or zero if the scalar is zero.
     pub(crate) fn invert(&self) -> Scalar {
         let mut out = blst_fr::default();
         // SAFETY: two distinct, initialized blst_fr; zero is allowed and gives zero.
@@ -86,8 +86,8 @@ impl Drop for Scalar {
 /// A big-endian integer of any length, modulo r.
 pub(crate) fn reduce_big_endian(bytes: &[u8]) -> blst_scalar {
     let mut out = blst_scalar::default();
-    // SAFETY: reads `len` bytes from the slice's start, writes one blst_scalar. The result only says whether
-    // it is zero, which callers check where it matters.
+    // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar. The ignored return value says whether the result
+    // is zero, which callers check where it matters.
     unsafe { blst_scalar_from_be_bytes(&mut out, bytes.as_ptr(), bytes.len()) };
     out
 }
@@ -95,14 +95,14 @@ pub(crate) fn reduce_big_endian(bytes: &[u8]) -> blst_scalar {
 /// A little-endian integer of any length, modulo r.
 pub(crate) fn reduce_little_endian(bytes: &[u8]) -> blst_scalar {
     let mut out = blst_scalar::default();
-    // SAFETY: as in `reduce_big_endian`.
+    // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar.
     unsafe { blst_scalar_from_le_bytes(&mut out, bytes.as_ptr(), bytes.len()) };
     out
 }
 
 /// The hash of a message as a number modulo r (RFC 9380, `hash_to_field` with 48 bytes), under a domain separation tag.
 pub(crate) fn hash_to_scalar(message: &[u8], tag: &[u8]) -> blst_scalar {
-    // It is none only for zero, which no message is known to hash to.
+    // `hash_to` returns `None` only if the hash is zero, and no such message is known.
     blst_scalar::hash_to(message, tag).unwrap_or_default()
 }
 

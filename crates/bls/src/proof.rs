@@ -1,8 +1,8 @@
-//! The proof that a dealer knows the secret behind its commitment, so that it cannot choose a key that cancels the
-//! others' out (FROST, Komlo and Goldberg 2020, figure 1, round 1; a Schnorr signature of the dealer's number).
+//! A Schnorr proof that a dealer knows the secret behind its commitment (FROST, Komlo and Goldberg 2020, figure 1, round 1). The proof
+//! keeps a dealer from choosing a key that cancels the other dealers' keys.
 //!
-//! The challenge is the hash of `dealer ‖ 0 ‖ A₀ ‖ R`. Its second byte would be the ceremony's context, which is always
-//! 0 on the wire (docs/protocol/wire.md 6.4): what binds a proof to its ceremony is the broadcast it travels in.
+//! The challenge is the hash of `dealer ‖ 0 ‖ A₀ ‖ R`. The zero byte is FROST's context, which is always 0 on the wire
+//! (docs/protocol/wire.md 6.4). Instead, the signed broadcast that carries a proof binds the proof to its ceremony.
 
 use blst::blst_p1_affine;
 use zeroize::Zeroizing;
@@ -23,8 +23,9 @@ pub struct Proof {
 }
 
 impl Polynomial {
-    /// Proves to know the value at 0 behind this polynomial's own commitment. `randomness` must be fresh: two proofs with
-    /// the same tell the secret.
+    /// Proves knowledge of this polynomial's value at 0. `commitment` must be this polynomial's own commitment.
+    ///
+    /// `randomness` must be fresh, because two proofs with the same nonce reveal the secret.
     ///
     /// # Errors
     /// [`Error::Randomness`]: `randomness` is broken.
@@ -41,28 +42,34 @@ impl Polynomial {
     }
 }
 
-/// Whether each proof shows that the dealer knows the value at 0 behind its commitment. Many together cost less.
+/// Verifies a dealer's proofs of knowledge, and returns one result per proof. Verifying many proofs together is faster.
 pub fn are_proved(dealer: ShareIndex, openings: &[(&Commitment, &Proof)]) -> Vec<bool> {
-    // R = response·G − challenge·A₀.
-    let nonce = |(commitment, proof): &(&Commitment, &Proof)| {
-        let zero = Scalar::from_u64(0);
-        let point = commitment.constant().0.into();
-        match (SecretKey::from_bytes(&proof.challenge), SecretKey::from_bytes(&proof.response)) {
-            (Ok(claimed), Ok(response)) => LongSum {
-                point,
-                factor: zero.subtract(&claimed.to_scalar()),
-                of_generator: response.to_scalar(),
-            },
-            // It comes to the identity, which is no nonce.
-            _ => LongSum { point, factor: zero.clone(), of_generator: zero },
+    let sums: Vec<LongSum> = openings.iter().map(|(commitment, proof)| nonce_of(commitment, proof)).collect();
+    let nonces = LongSum::values(&sums);
+    let mut results = Vec::with_capacity(openings.len());
+    for ((commitment, proof), nonce) in openings.iter().zip(nonces) {
+        // The identity is never a valid nonce.
+        if nonce == blst_p1_affine::default() {
+            results.push(false);
+            continue;
         }
-    };
-    let nonces = LongSum::values(&openings.iter().map(nonce).collect::<Vec<_>>());
-    let is_proved = |((commitment, proof), nonce): (&(&Commitment, &Proof), blst_p1_affine)| {
-        let expected = || challenge(dealer, &commitment.constant(), &PublicKey(nonce.into()));
-        nonce != blst_p1_affine::default() && to_bytes(&expected()) == proof.challenge
-    };
-    openings.iter().zip(nonces).map(is_proved).collect()
+        let expected = challenge(dealer, &commitment.constant(), &PublicKey(nonce.into()));
+        results.push(to_bytes(&expected) == proof.challenge);
+    }
+    results
+}
+
+/// Returns the sum that recovers a proof's public nonce: R = response·G − challenge·A₀, where A₀ is the commitment's first point.
+fn nonce_of(commitment: &Commitment, proof: &Proof) -> LongSum {
+    let zero = Scalar::from_u64(0);
+    let point = commitment.constant().0.into();
+    match (SecretKey::from_bytes(&proof.challenge), SecretKey::from_bytes(&proof.response)) {
+        (Ok(claimed), Ok(response)) => {
+            LongSum { point, factor: zero.subtract(&claimed.to_scalar()), of_generator: response.to_scalar() }
+        }
+        // For a malformed proof, return a sum that equals the identity, which the caller rejects.
+        _ => LongSum { point, factor: zero.clone(), of_generator: zero },
+    }
 }
 
 fn challenge(dealer: ShareIndex, constant: &PublicKey, nonce: &PublicKey) -> Scalar {
@@ -71,7 +78,7 @@ fn challenge(dealer: ShareIndex, constant: &PublicKey, nonce: &PublicKey) -> Sca
     Scalar::from_blst(&hash_to_scalar(&message, CHALLENGE_TAG))
 }
 
-/// Big-endian, as scalars travel.
+/// Encodes a scalar in big-endian order, as the wire format requires.
 fn to_bytes(scalar: &Scalar) -> [u8; 32] {
     let mut bytes = Zeroizing::new(scalar.to_blst().b);
     bytes.reverse();

@@ -17,17 +17,17 @@ impl PublicKey {
     /// Decodes the 48-byte compressed form.
     ///
     /// # Errors
-    /// [`Error::PublicKey`]: the bytes are no key; their source is at fault.
+    /// [`Error::PublicKey`]: the bytes are not a valid public key.
     pub fn from_bytes(bytes: &[u8; 48]) -> Result<PublicKey, Error> {
         min_pk::PublicKey::key_validate(bytes)
             .map(PublicKey)
             .map_err(|error| Error::PublicKey(Defect::from(error)))
     }
 
-    /// Decodes bytes that were found to be a key before, for a third of the time: the subgroup is not checked.
+    /// Decodes a key that has been validated before. Skips the subgroup check, and so takes a third of the time.
     ///
     /// # Errors
-    /// [`Error::PublicKey`]: the bytes are no point of the curve, so they are others than those that were checked.
+    /// [`Error::PublicKey`]: the bytes are not a point on the curve, so they cannot be the bytes that were validated.
     pub fn from_verified_bytes(bytes: &[u8; 48]) -> Result<PublicKey, Error> {
         min_pk::PublicKey::uncompress(bytes)
             .map(PublicKey)
@@ -39,7 +39,7 @@ impl PublicKey {
         self.0.to_bytes()
     }
 
-    /// A point that was computed from keys, unless they cancel each other out.
+    /// Converts a point that was computed from valid keys. Fails if the point is the identity.
     pub(crate) fn from_projective(point: &blst_p1) -> Result<PublicKey, Error> {
         if G1::is_identity(point) {
             return Err(Error::PublicKey(Defect::Identity));
@@ -47,7 +47,7 @@ impl PublicKey {
         Ok(PublicKey(min_pk::AggregatePublicKey::from(*point).to_public_key()))
     }
 
-    /// The same for several, which costs less than for each alone.
+    /// Converts several points as `from_projective` does, but faster than one at a time.
     pub(crate) fn all_from_projective(points: &[blst_p1]) -> Result<Vec<PublicKey>, Error> {
         if points.iter().any(G1::is_identity) {
             return Err(Error::PublicKey(Defect::Identity));
@@ -62,7 +62,7 @@ impl fmt::Debug for PublicKey {
     }
 }
 
-/// The key of a whole validator, under which the chain verifies.
+/// A validator's public key, under which the beacon chain verifies the combined signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupPublicKey(pub PublicKey);
 
@@ -70,7 +70,7 @@ impl GroupPublicKey {
     /// Decodes the 48-byte compressed form.
     ///
     /// # Errors
-    /// [`Error::PublicKey`]: the bytes are no key; their source is at fault.
+    /// [`Error::PublicKey`]: the bytes are not a valid public key.
     pub fn from_bytes(bytes: &[u8; 48]) -> Result<GroupPublicKey, Error> {
         PublicKey::from_bytes(bytes).map(GroupPublicKey)
     }
@@ -89,7 +89,7 @@ impl SharePublicKey {
     /// Decodes the 48-byte compressed form.
     ///
     /// # Errors
-    /// [`Error::PublicKey`]: the bytes are no key; their source is at fault.
+    /// [`Error::PublicKey`]: the bytes are not a valid public key.
     pub fn from_bytes(bytes: &[u8; 48]) -> Result<SharePublicKey, Error> {
         PublicKey::from_bytes(bytes).map(SharePublicKey)
     }

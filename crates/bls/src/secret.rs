@@ -10,10 +10,10 @@ use crate::native::{self, Scalar, multiples};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{Error, PublicKey, Signature};
 
-/// Bytes that, reduced modulo r, are uniform up to 2⁻¹²⁸.
+/// The number of random bytes per key. Reduced modulo the group order, 48 bytes have a bias of at most 2⁻¹²⁸.
 const UNIFORM_BYTES: usize = 48;
 
-/// A secret key: a validator's whole one, or one share of it. Erased when dropped, never printed.
+/// A secret key, which is either a validator's whole key or one share. The key is erased when dropped, and never printed.
 #[derive(Clone)]
 pub struct SecretKey(pub(crate) min_pk::SecretKey);
 
@@ -21,7 +21,7 @@ impl SecretKey {
     /// The key with these 32 bytes, big-endian, as keystores hold it (EIP-2335).
     ///
     /// # Errors
-    /// [`Error::SecretKey`]: they are zero or not below the group order; their source is at fault.
+    /// [`Error::SecretKey`]: the number is zero, or not below the group order.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<SecretKey, Error> {
         min_pk::SecretKey::from_bytes(bytes).map(SecretKey).map_err(|_| Error::SecretKey)
     }
@@ -44,9 +44,10 @@ impl SecretKey {
         SecretKey::from_blst(&native::reduce_big_endian(bytes))
     }
 
-    /// A little-endian integer of any length, modulo the group order. Test chains make the key of validator
-    /// `i` so, from SHA-256 of `i` as 32 little-endian bytes ("interop keys" of the consensus
-    /// specifications).
+    /// Creates a key from a little-endian integer of any length, modulo the group order.
+    ///
+    /// Test chains use this function for the consensus specifications' "interop keys", which derive from the SHA-256 hash of a validator's
+    /// index.
     ///
     /// # Errors
     /// [`Error::SecretKey`]: the integer is zero or another multiple of the group order.
@@ -54,10 +55,10 @@ impl SecretKey {
         SecretKey::from_blst(&native::reduce_little_endian(bytes))
     }
 
-    /// The sum of keys: a member's share of what several dealers gave it.
+    /// Adds secret keys. A member computes its share by adding the shares that it received from all dealers.
     ///
     /// # Errors
-    /// [`Error::SecretKey`]: there are no keys, or they add up to zero, which those of honest dealers never do.
+    /// [`Error::SecretKey`]: there are no keys, or their sum is zero. The sum is never zero if the dealers are honest.
     pub fn sum<'a>(keys: impl IntoIterator<Item = &'a SecretKey>) -> Result<SecretKey, Error> {
         let zero = Scalar::from_u64(0);
         SecretKey::from_scalar(&keys.into_iter().fold(zero, |sum, key| sum.add(&key.to_scalar())))
@@ -68,7 +69,7 @@ impl SecretKey {
         Zeroizing::new(self.0.to_bytes())
     }
 
-    /// The public key to this secret.
+    /// Returns the public key of this secret key.
     pub fn public_key(&self) -> PublicKey {
         let point = multiples::of_generator((&self.0).into());
         PublicKey::from_projective(&point).expect("no secret is a multiple of the group order")
@@ -94,7 +95,7 @@ impl SecretKey {
 }
 
 impl PartialEq for SecretKey {
-    /// Takes the same time whatever the keys are.
+    /// Compares the keys in constant time.
     fn eq(&self, other: &SecretKey) -> bool {
         self.to_bytes().ct_eq(other.to_bytes().as_slice()).into()
     }

@@ -1,7 +1,7 @@
-//! Keys for a single ceremony: they agree on a secret, and sign with a tag of their own.
+//! Operations of a ceremony's ephemeral keys: Diffie-Hellman key agreement, and signatures with a separate domain separation tag.
 //!
-//! The tag is that of the basic scheme (draft-irtf-cfrg-bls-signature, section 4.2.1), which
-//! docs/protocol/wire.md 6.5 asks for. No signature made here verifies on the beacon chain, nor the other way round.
+//! The tag is that of the basic scheme (draft-irtf-cfrg-bls-signature, section 4.2.1), as docs/protocol/wire.md 6.5 requires. So a
+//! ceremony's signature never verifies on the beacon chain, and a beacon chain signature never verifies in a ceremony.
 
 use blst::BLST_ERROR;
 use zeroize::Zeroizing;
@@ -12,8 +12,8 @@ use crate::{Error, PublicKey, SecretKey, Signature};
 const BASIC_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_NUL_";
 
 impl SecretKey {
-    /// The shared secret of two keys (Diffie and Hellman 1976): a compressed point. Not yet a
-    /// key to encrypt with; derive one from it.
+    /// Returns the Diffie-Hellman shared secret of this key and `with`, as a compressed point. Derive an encryption key from the result
+    /// instead of using it directly.
     ///
     /// # Errors
     /// None in practice: a key times a secret is never the identity.
@@ -30,7 +30,7 @@ impl SecretKey {
 }
 
 impl Signature {
-    /// Whether this is the key's signature of that message of a ceremony.
+    /// Whether this is a valid signature of a ceremony's `message` by `key`.
     #[must_use]
     pub fn verify_basic(&self, message: &[u8], key: &PublicKey) -> bool {
         // Subgroups were checked when signature and key were decoded.

@@ -5,11 +5,10 @@ use crate::native::Scalar;
 use crate::native::points::G1;
 use crate::{Error, GroupPublicKey, Polynomial, PublicKey, SecretKey, ShareIndex, SharePublicKey};
 
-/// Splits a key into `shares` shares. Any `threshold` of them sign for it; fewer tell nothing about it.
+/// Splits a key into `shares` shares. Any `threshold` shares can sign for the key, and fewer shares reveal nothing about it.
 ///
-/// Share `i` is the value at `i` of a polynomial of degree `threshold − 1`, whose value at 0 is the key and
-/// whose other coefficients are drawn from `randomness`; that must fill its argument with bytes nobody can
-/// predict.
+/// Share `i` is the value at `i` of a polynomial of degree `threshold − 1`. The polynomial's value at 0 is the key, and its other
+/// coefficients are drawn from `randomness`, which must be unpredictable.
 ///
 /// # Errors
 /// [`Error::Threshold`]: `threshold` is not from 1 to `shares`. [`Error::Randomness`]: `randomness` is broken.
@@ -27,11 +26,11 @@ pub fn split(
         .collect()
 }
 
-/// The key that these shares make up. With fewer than the threshold it is some other key, so compare its
-/// public key with the group's.
+/// Reconstructs a secret key from its shares. Fewer shares than the threshold give a wrong key without an error, so the caller must compare
+/// the result's public key with the group key.
 ///
 /// # Errors
-/// There are no shares, one is given twice, or they make up zero, which the shares of a key never do.
+/// There are no shares, a share is given twice, or the result is zero.
 pub fn recover(shares: &[(ShareIndex, SecretKey)]) -> Result<SecretKey, Error> {
     let places = distinct(shares.iter().map(|(share, _)| *share))?;
     let weights = lagrange::wide_weights(0, &places);
@@ -45,8 +44,8 @@ pub fn recover(shares: &[(ShareIndex, SecretKey)]) -> Result<SecretKey, Error> {
 /// The group's public key, from the first `threshold` of these shares' public keys.
 ///
 /// # Errors
-/// There are no shares, one is given twice, or `threshold` is not from 1 to their number. [`Error::PublicKey`]: the
-/// keys cancel each other out, which those of one sharing never do.
+/// There are no shares, a share is given twice, or `threshold` is not between 1 and the number of shares. [`Error::PublicKey`]: the result
+/// is the identity, so the keys are not a valid sharing.
 pub fn interpolate_public(shares: &[(ShareIndex, PublicKey)], threshold: u8) -> Result<PublicKey, Error> {
     let places = distinct(shares.iter().map(|(share, _)| *share))?;
     let count = u8::try_from(shares.len()).map_err(|_| Error::TooManyShares { count: shares.len() })?;
@@ -57,8 +56,9 @@ pub fn interpolate_public(shares: &[(ShareIndex, PublicKey)], threshold: u8) -> 
     PublicKey::from_projective(&sum)
 }
 
-/// Checks that all shares, in order from share 1, lie on one polynomial of degree `threshold − 1` whose value
-/// at 0 is the group's key, so that any `threshold` of them sign for it.
+/// Checks that any `threshold` of the shares can sign for the group key.
+///
+/// The shares are in order from share 1. They must lie on one polynomial of degree `threshold − 1`, whose value at 0 is the group key.
 ///
 /// # Errors
 /// [`Error::ForeignShare`] and [`Error::ForeignGroup`]: the sharing was made wrongly or altered. [`Error::Threshold`]
@@ -66,12 +66,14 @@ pub fn interpolate_public(shares: &[(ShareIndex, PublicKey)], threshold: u8) -> 
 pub fn check_sharing(group: &GroupPublicKey, shares: &[SharePublicKey], threshold: u8) -> Result<(), Error> {
     let count = u8::try_from(shares.len()).map_err(|_| Error::TooManyShares { count: shares.len() })?;
     check_threshold(threshold, count)?;
+    // The first `threshold` shares determine the polynomial. Every other share, and the group key, must lie on that polynomial.
     let places: Vec<u8> = (1..=threshold).collect();
     let (base, rest) = shares.split_at(usize::from(threshold));
     let base: Vec<_> = base.iter().map(|key| key.0.0.into()).collect();
-    for (share, key) in (1..=count).filter_map(ShareIndex::new).skip(places.len()).zip(rest) {
-        let expected = Lagrange::new(share.number(), &places);
-        if !expected.passes_through::<G1>(&base, &key.0.0.into()) {
+    let other_shares = (1..=count).filter_map(ShareIndex::new).skip(places.len());
+    for (share, key) in other_shares.zip(rest) {
+        let lagrange = Lagrange::new(share.number(), &places);
+        if !lagrange.passes_through::<G1>(&base, &key.0.0.into()) {
             return Err(Error::ForeignShare(share));
         }
     }
@@ -86,7 +88,7 @@ fn check_threshold(threshold: u8, shares: u8) -> Result<(), Error> {
     if (1..=shares).contains(&threshold) { Ok(()) } else { Err(Error::Threshold { threshold, shares }) }
 }
 
-/// The shares' numbers, in the order given, if there are any and none comes twice.
+/// Returns the shares' numbers in the given order. Fails if there are no shares, or if a share occurs twice.
 fn distinct(shares: impl Iterator<Item = ShareIndex>) -> Result<Vec<u8>, Error> {
     let mut places = Vec::new();
     for share in shares {

@@ -1,4 +1,4 @@
-//! Signatures: of any key, of one share, and of a whole validator.
+//! The signature types: a plain signature, a share's partial signature, and a validator's combined signature.
 
 use std::fmt;
 
@@ -12,11 +12,11 @@ use crate::{Defect, Error, PublicKey, ShareIndex, SharePublicKey, hex};
 /// signatures").
 pub(crate) const DOMAIN_SEPARATION_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 
-/// The point additions that decoding a signature is worth, measured.
+/// The measured cost of decoding a signature, in point additions.
 const DECODING_COST: u32 = 25;
 
-/// A signature: a point of G2 known to be in the prime order subgroup and not the identity. Whose it is, and
-/// of what, only verification tells.
+/// A point of G2 that is known to be in the prime order subgroup and not the identity. The type does not imply that the signature has been
+/// verified.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Signature(pub(crate) min_pk::Signature);
 
@@ -24,7 +24,7 @@ impl Signature {
     /// Decodes the 96-byte compressed form; the curve and the subgroup are checked.
     ///
     /// # Errors
-    /// [`Error::Signature`]: the bytes are no signature; their source is at fault.
+    /// [`Error::Signature`]: the bytes are not a valid signature.
     pub fn from_bytes(bytes: &[u8; 96]) -> Result<Signature, Error> {
         min_pk::Signature::sig_validate(bytes, true)
             .map(Signature)
@@ -36,12 +36,13 @@ impl Signature {
         self.0.to_bytes()
     }
 
-    /// The 192-byte form, which takes no square root to decode.
+    /// Returns the 192-byte uncompressed form, which decodes faster because it needs no square root.
     pub fn to_uncompressed(&self) -> [u8; 192] {
         self.0.serialize()
     }
 
-    /// Decodes that form from a trusted source: the subgroup is not checked. `None` if it is no point of the curve.
+    /// Decodes the uncompressed form without a subgroup check, so the source must be trusted. Returns `None` if the point is not on the
+    /// curve.
     pub fn from_trusted(bytes: &[u8; 192]) -> Option<Signature> {
         min_pk::Signature::deserialize(bytes).ok().map(Signature)
     }
@@ -60,9 +61,9 @@ impl fmt::Debug for Signature {
     }
 }
 
-/// One share's signature, as it comes from a peer: on the curve, but not yet known to be in the subgroup, let
-/// alone right. [`combine_batch`](crate::combine_batch) checks what comes of it, which costs less than
-/// checking each.
+/// One share's signature, as received from a peer. The point is on the curve, but may be outside the subgroup, and is unverified.
+///
+/// [`combine_batch`](crate::combine_batch) checks the combined signature instead, which is cheaper than checking each partial signature.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PartialSignature {
     share: ShareIndex,
@@ -73,7 +74,7 @@ impl PartialSignature {
     /// Decodes the 96-byte compressed form; only the curve is checked.
     ///
     /// # Errors
-    /// [`Error::Signature`]: the bytes are no point of the curve, or the identity; the sender is at fault.
+    /// [`Error::Signature`]: the bytes are not a point on the curve, or encode the identity.
     pub fn from_bytes(share: ShareIndex, bytes: &[u8; 96]) -> Result<PartialSignature, Error> {
         let point =
             min_pk::Signature::uncompress(bytes).map_err(|error| Error::Signature(Defect::from(error)))?;
@@ -83,12 +84,12 @@ impl PartialSignature {
         Ok(PartialSignature { share, point })
     }
 
-    /// A signature made with that share.
+    /// Wraps a signature that `share` has made.
     pub fn new(share: ShareIndex, signature: Signature) -> PartialSignature {
         PartialSignature { share, point: signature.0 }
     }
 
-    /// The share that is said to have signed.
+    /// Returns the share that claims to have made this signature.
     pub fn share(&self) -> ShareIndex {
         self.share
     }
@@ -98,10 +99,10 @@ impl PartialSignature {
         self.point.to_bytes()
     }
 
-    /// The same point, now checked to be in the subgroup.
+    /// Checks that the point is in the subgroup, and returns it as a [`Signature`].
     ///
     /// # Errors
-    /// [`Error::Signature`]: it is outside; the sender is at fault.
+    /// [`Error::Signature`]: the point is outside the subgroup, so the sender is at fault.
     pub fn to_signature(&self) -> Result<Signature, Error> {
         self.point.validate(true).map_err(|error| Error::Signature(Defect::from(error)))?;
         Ok(Signature(self.point))
@@ -125,39 +126,44 @@ impl fmt::Debug for PartialSignature {
     }
 }
 
-/// Decodes one share's signatures of several messages, as [`PartialSignature::from_bytes`] does each. There are those of a
-/// quorum for each message, always of the same shares: what this one has to have signed follows from them. In a cluster of
-/// four that is found out for a quarter of what decoding takes; in none for more. Only what differs is decoded.
+/// Decodes one share's signatures of several messages, with the same results as [`PartialSignature::from_bytes`].
+///
+/// For each message, `quorums` holds the decoded signatures of a threshold of other shares, always the same shares. Where it is cheaper,
+/// this function interpolates the expected signature and compares its encoding, instead of decoding. In a cluster of four, that takes a
+/// quarter of the time.
 ///
 /// # Panics
-/// If there are not as many messages as signatures.
+/// If `signatures` and `quorums` differ in length.
 pub fn decode_beside(
     share: ShareIndex,
     signatures: &[&[u8; 96]],
     quorums: &[Vec<PartialSignature>],
 ) -> Vec<Result<PartialSignature, Error>> {
     assert_eq!(signatures.len(), quorums.len(), "a quorum for each message");
-    let places: Vec<u8> = quorums.iter().flatten().map(|partial| partial.share.number()).collect();
-    let places = &places[..quorums.first().map_or(0, Vec::len)];
-    let lagrange = Lagrange::new(share.number(), places);
+    let first_quorum = quorums.first().map_or(&[][..], Vec::as_slice);
+    let places: Vec<u8> = first_quorum.iter().map(|partial| partial.share.number()).collect();
+    let lagrange = Lagrange::new(share.number(), &places);
     if places.is_empty() || lagrange.cost() > DECODING_COST {
         return signatures.iter().map(|bytes| PartialSignature::from_bytes(share, bytes)).collect();
     }
-    let expected = quorums.iter().map(|quorum| {
+    let mut expected_points = Vec::with_capacity(quorums.len());
+    for quorum in quorums {
         let points: Vec<blst_p2_affine> = quorum.iter().map(|partial| partial.point.into()).collect();
-        lagrange.interpolate::<G2>(&points)
-    });
-    let expected = G2::to_affine(&expected.collect::<Vec<_>>());
-    let decode = |(bytes, expected): (&&[u8; 96], blst_p2_affine)| {
-        let expected = PartialSignature { share, point: expected.into() };
-        let is_expected = expected.to_bytes() == **bytes && !is_identity(&expected.point);
-        if is_expected { Ok(expected) } else { PartialSignature::from_bytes(share, bytes) }
-    };
-    signatures.iter().zip(expected).map(decode).collect()
+        expected_points.push(lagrange.interpolate::<G2>(&points));
+    }
+    let mut decoded = Vec::with_capacity(signatures.len());
+    for (bytes, point) in signatures.iter().zip(G2::to_affine(&expected_points)) {
+        let expected = PartialSignature { share, point: point.into() };
+        if expected.to_bytes() == **bytes && !is_identity(&expected.point) {
+            decoded.push(Ok(expected));
+        } else {
+            decoded.push(PartialSignature::from_bytes(share, bytes));
+        }
+    }
+    decoded
 }
 
-/// A whole validator's signature. It exists only after it was verified under the group's key: the combining
-/// functions alone make one.
+/// A validator's combined signature, verified under the group key. Only the combining functions can create this type.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct GroupSignature(Signature);
 
@@ -171,7 +177,7 @@ impl GroupSignature {
         self.0.to_bytes()
     }
 
-    /// The same as a signature of anyone's.
+    /// Returns the value as a plain [`Signature`].
     pub fn signature(&self) -> &Signature {
         &self.0
     }
@@ -183,10 +189,10 @@ impl fmt::Debug for GroupSignature {
     }
 }
 
-/// The plain sum of signatures, as in the aggregate over a lock's hash: no Lagrange coefficients.
+/// Adds signatures without Lagrange weights, as the aggregate signature of a cluster lock requires.
 ///
 /// # Errors
-/// [`Error::Empty`]: there are none. [`Error::Signature`]: they cancel each other out, which chance never does.
+/// [`Error::Empty`]: `signatures` is empty. [`Error::Signature`]: the sum is the identity, which never happens by chance.
 pub fn aggregate(signatures: &[Signature]) -> Result<Signature, Error> {
     let sum = sum(signatures.iter().map(|signature| &signature.0))?;
     if is_identity(&sum) {
@@ -195,17 +201,17 @@ pub fn aggregate(signatures: &[Signature]) -> Result<Signature, Error> {
     Ok(Signature(sum))
 }
 
-/// The same for partial signatures. The subgroup is checked for the sum alone: one outside spoils it, or does no harm.
+/// Adds partial signatures without Lagrange weights. Only the sum gets a subgroup check, which is enough because only the sum is used.
 ///
 /// # Errors
-/// [`Error::Empty`]: there are none. [`Error::Signature`]: the sum is no signature, so one of the senders is at fault.
+/// [`Error::Empty`]: `partials` is empty. [`Error::Signature`]: the sum is not a valid signature, so a sender is at fault.
 pub fn aggregate_partials(partials: &[PartialSignature]) -> Result<Signature, Error> {
     let sum = sum(partials.iter().map(|partial| &partial.point))?;
     sum.validate(true).map_err(|error| Error::Signature(Defect::from(error)))?;
     Ok(Signature(sum))
 }
 
-/// The sum of at least one point, of which nothing is checked.
+/// Adds the points without any subgroup check. Fails if there are no points.
 fn sum<'a>(points: impl Iterator<Item = &'a min_pk::Signature>) -> Result<min_pk::Signature, Error> {
     let points: Vec<_> = points.collect();
     let sum = min_pk::AggregateSignature::aggregate(&points, false).map_err(|_| Error::Empty)?;
@@ -214,8 +220,8 @@ fn sum<'a>(points: impl Iterator<Item = &'a min_pk::Signature>) -> Result<min_pk
 
 /// Whether the signature is the sum of these keys' signatures of the message.
 ///
-/// Sound only for keys whose owners have proved that they know the secrets. Otherwise the last one can choose a key
-/// that cancels the others out. False without keys.
+/// This check is sound only if each key's owner has proved that it knows the secret key. Otherwise, an attacker can choose a rogue key that
+/// cancels the other keys. Returns false if `keys` is empty.
 #[must_use]
 pub fn fast_aggregate_verify(message: &[u8], keys: &[PublicKey], signature: &Signature) -> bool {
     let keys: Vec<&min_pk::PublicKey> = keys.iter().map(|key| &key.0).collect();

@@ -9,8 +9,8 @@ pub(crate) const COEFFICIENT_BYTES: usize = 8;
 
 const LABEL: &[u8] = b"phalanx/bls/batch/v1";
 
-/// A stream of coefficients: SHA-256 of the seed and a counter. They depend only on the seed, so without it
-/// nobody can prepare signatures for them.
+/// A stream of random coefficients, made by hashing a seed and a counter with SHA-256. An attacker who does not know the seed cannot craft
+/// invalid signatures that cancel out.
 pub(crate) struct Coefficients {
     seed: [u8; 32],
     counter: u64,
@@ -21,7 +21,7 @@ impl Coefficients {
         Coefficients { seed, counter: 0 }
     }
 
-    /// The next `count` coefficients, one after another, each a little-endian integer and none zero.
+    /// Returns the next `count` coefficients, concatenated. Each coefficient is a non-zero little-endian integer.
     pub(crate) fn take(&mut self, count: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(count * COEFFICIENT_BYTES + 32);
         while bytes.len() < count * COEFFICIENT_BYTES {
@@ -37,13 +37,14 @@ impl Coefficients {
         bytes
     }
 
-    /// The next `count` factors of a mixture, each as likely as any other.
+    /// Returns the next `count` uniformly random factors for [`mix`](super::mixture::mix).
     pub(super) fn factors(&mut self, count: usize) -> Vec<Factor> {
-        // Beyond the last multiple of the base, small digits would come more often than large ones.
-        let fair = u8::MAX - u8::MAX % BASE;
-        let mut digits = std::iter::repeat_with(|| self.block()).flatten().filter(|byte| *byte < fair);
-        let mut digit = || digits.next().expect("the stream has no end") % BASE;
-        (0..count).map(|_| Factor::new(&mut digit)).collect()
+        // Reject the bytes from the largest multiple of `BASE` upwards, because they would bias the digits towards small values.
+        let limit = u8::MAX - u8::MAX % BASE;
+        let mut unbiased_bytes =
+            std::iter::repeat_with(|| self.block()).flatten().filter(|byte| *byte < limit);
+        let mut next_digit = || unbiased_bytes.next().expect("the stream has no end") % BASE;
+        (0..count).map(|_| Factor::new(&mut next_digit)).collect()
     }
 
     fn block(&mut self) -> [u8; 32] {

@@ -1,8 +1,8 @@
 //! Decodes many public keys at once.
 //!
-//! The subgroup check is the slowest part of decoding a point. For many points it is enough to check 64 random sums, each of
-//! about half of the points. A point outside the subgroup is in a sum with a probability of one half, and the sum cannot be in
-//! the subgroup both with and without it. So it is overlooked with a probability of at most 2⁻⁶⁴.
+//! The subgroup check is the slowest part of decoding a point. For many points, it is enough to check the sums of 64 random subsets. A
+//! point outside the subgroup is in each subset with probability one half. A subset's sum cannot be in the subgroup both with and without
+//! that point, so all 64 checks miss the point with probability at most 2⁻⁶⁴.
 
 use blst::{BLST_ERROR, MultiPoint, blst_p1_affine, min_pk};
 
@@ -11,33 +11,34 @@ use super::coefficients::COEFFICIENT_BYTES;
 use crate::native::points::{Curve, G1};
 use crate::{Defect, Error, PublicKey};
 
-/// With so many keys the sums cost less than a check of each.
+/// The number of keys at which the batched subgroup check becomes faster than checking each key.
 const MANY: usize = 100;
 
 /// Decodes many keys faster than [`PublicKey::from_bytes`] decodes each. The results are in the order of the keys.
 ///
-/// `seed` is 32 bytes from a source of cryptographic randomness, new for every call: an attacker who can predict it can use
-/// points outside the subgroup.
+/// `seed` must be fresh cryptographic randomness for every call. An attacker who can predict the seed can get points outside the subgroup
+/// accepted.
 pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, Error>> {
     let points: Vec<_> = keys.iter().map(|key| min_pk::PublicKey::uncompress(key)).collect();
     let on_curve: Vec<blst_p1_affine> = points.iter().flatten().map(|point| (*point).into()).collect();
-    let are_sound = on_curve.len() >= MANY
+    let passed_batch_check = on_curve.len() >= MANY
         && !on_curve.contains(&blst_p1_affine::default())
         && are_in_subgroup(&on_curve, &mut Coefficients::new(seed));
-    let checked = |point: Result<min_pk::PublicKey, BLST_ERROR>| {
+    // If the batched check was skipped or has failed, check each point by itself.
+    let validate = |point: Result<min_pk::PublicKey, BLST_ERROR>| {
         let point = point?;
-        if !are_sound {
+        if !passed_batch_check {
             point.validate()?;
         }
         Ok(PublicKey(point))
     };
     points
         .into_iter()
-        .map(|point| checked(point).map_err(|error: BLST_ERROR| Error::PublicKey(Defect::from(error))))
+        .map(|point| validate(point).map_err(|error: BLST_ERROR| Error::PublicKey(Defect::from(error))))
         .collect()
 }
 
-/// Whether all points, which are on the curve, are in the subgroup and none is the identity.
+/// Whether all points are in the subgroup and none is the identity. The points must be on the curve.
 pub(super) fn are_all_sound(points: &[blst_p1_affine], coefficients: &mut Coefficients) -> bool {
     if points.len() < MANY {
         return points.iter().all(|point| min_pk::PublicKey::from(*point).validate().is_ok());
@@ -45,17 +46,18 @@ pub(super) fn are_all_sound(points: &[blst_p1_affine], coefficients: &mut Coeffi
     !points.contains(&blst_p1_affine::default()) && are_in_subgroup(points, coefficients)
 }
 
-/// Points are on the curve.
+/// Whether all points are in the subgroup, tested on the sums of 64 random subsets. The points must be on the curve.
 fn are_in_subgroup(points: &[blst_p1_affine], coefficients: &mut Coefficients) -> bool {
     let coefficients = coefficients.take(points.len());
-    let choices: Vec<u64> = coefficients
+    // Bit i of a point's mask says whether the point is in subset i.
+    let masks: Vec<u64> = coefficients
         .chunks_exact(COEFFICIENT_BYTES)
         .map(|bytes| u64::from_le_bytes(bytes.try_into().expect("eight bytes")))
         .collect();
-    (0..u64::BITS).all(|sum| {
-        let chosen = points.iter().zip(&choices).filter(|(_, choice)| *choice >> sum & 1 == 1);
-        let chosen: Vec<blst_p1_affine> = chosen.map(|(point, _)| *point).collect();
-        chosen.is_empty() || G1::is_in_subgroup(&chosen.add())
+    (0..u64::BITS).all(|bit| {
+        let members = points.iter().zip(&masks).filter(|(_, mask)| (*mask >> bit) & 1 == 1);
+        let subset: Vec<blst_p1_affine> = members.map(|(point, _)| *point).collect();
+        subset.is_empty() || G1::is_in_subgroup(&subset.add())
     })
 }
 

@@ -1,44 +1,45 @@
-//! A random combination Σ rᵢ·Sᵢ of signatures that also checks whether all of them are in the subgroup.
+//! Computes a random linear combination Σ rᵢ·Sᵢ of signatures, called a *mixture*, and checks on the way that all signatures are in the
+//! subgroup.
 //!
-//! Each rᵢ has 18 digits from −6 to 6 in base 13, and the sums Wⱼ = Σ dᵢⱼ·Sᵢ for each place j of the digits are what
-//! Σ rᵢ·Sᵢ is put together from in any case. They are random combinations, too, independent of each other. What a
-//! signature has outside the subgroup has an order of 13 at least, the smallest prime factor of the curve's cofactor;
-//! so of the thirteen values of its digit at most one hides it from Wⱼ, whatever the other signatures are. All the Wⱼ
-//! are in the subgroup although a signature is not once in 13¹⁸ > 2⁶⁶: as often as a false signature passes the check
-//! of the combination.
+//! Each factor rᵢ has 18 digits dᵢⱼ in base 13, from −6 to 6. The mixture is built from one sum Wⱼ = Σ dᵢⱼ·Sᵢ per digit position j. These
+//! sums are independent random combinations, and each gets a subgroup check.
+//!
+//! A signature's component outside the subgroup has an order of at least 13, the smallest prime factor of the curve's cofactor. So at most
+//! one of a digit's 13 values can hide that component from Wⱼ, whatever the other signatures are. All 18 checks therefore miss a bad
+//! signature with probability at most 13⁻¹⁸ < 2⁻⁶⁶.
 
 use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The values of a digit: as many as the cofactor's smallest prime, so that no place could tell more.
+/// The base of the digits. It equals the cofactor's smallest prime factor, because a larger base would not make a subgroup check stronger.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
 
-/// What one signature is multiplied by.
+/// The random factor of one signature, as signed digits in base 13 with the lowest digit first.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Factor([i8; PLACES]);
 
 impl Factor {
-    /// Bits of its amount.
+    /// The number of bits of a factor's absolute value.
     pub(super) const BITS: usize = 66;
 
-    /// A factor of these digits, the lowest first; each is below [`BASE`].
+    /// Creates a factor, lowest digit first. `digits` must return values below [`BASE`], which are shifted to the range −6 to 6.
     pub(super) fn new(mut digits: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| digits() as i8 - LARGEST as i8))
     }
 
-    /// Whether it is below zero, and its amount, little-endian.
+    /// Returns whether the factor is negative, and its absolute value in little-endian bytes.
     pub(super) fn parts(&self) -> (bool, [u8; Factor::BITS.div_ceil(8)]) {
         let value = self.0.iter().rev().fold(0, |value, digit| value * i128::from(BASE) + i128::from(*digit));
-        let mut amount = [0; _];
-        amount.copy_from_slice(&value.unsigned_abs().to_le_bytes()[..Factor::BITS.div_ceil(8)]);
-        (value < 0, amount)
+        let mut magnitude = [0; _];
+        magnitude.copy_from_slice(&value.unsigned_abs().to_le_bytes()[..Factor::BITS.div_ceil(8)]);
+        (value < 0, magnitude)
     }
 }
 
-/// The combination, if the signatures are in the subgroup; there is one factor for each. Signatures are on the curve.
+/// Returns Σ factorᵢ·signatureᵢ, or `None` if a signature is outside the subgroup. The signatures must be on the curve.
 pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<blst_p2> {
     let mut mixture = blst_p2::default();
     for place in (0..PLACES).rev() {
@@ -51,26 +52,28 @@ pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<b
     Some(mixture)
 }
 
-/// 13 = 8 + 4 + 1.
+/// Multiplies a point by the base 13, as 8·P + 4·P + P.
 fn times_base(point: &blst_p2) -> blst_p2 {
     let four = G2::double(&G2::double(point));
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// The sum of the signatures, each times the digit of its factor at that place.
+/// Returns the sum of the signatures, each multiplied by its factor's digit at position `place`.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
-    let mut of_digit: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();
+    // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
+    let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();
     for (signature, Factor(digits)) in signatures.iter().zip(factors) {
         let digit = digits[place];
         if let Some(index) = usize::from(digit.unsigned_abs()).checked_sub(1) {
-            of_digit[index].push(if digit < 0 { G2::negate(signature) } else { *signature });
+            buckets[index].push(if digit < 0 { G2::negate(signature) } else { *signature });
         }
     }
-    // From the highest digit down, so that each sum is counted as often as its digit says.
-    let (mut running, mut total) = (blst_p2::default(), blst_p2::default());
-    for points in of_digit.iter().rev() {
+    // Add the buckets to a running sum from the highest digit down. The bucket of digit d then enters the total d times.
+    let mut running = blst_p2::default();
+    let mut total = blst_p2::default();
+    for points in buckets.iter().rev() {
         if !points.is_empty() {
-            // Many at once cost less than one after the other.
+            // blst adds a whole slice of points faster than one point at a time.
             running = points::sum(&running, &points.add());
         }
         total = points::sum(&total, &running);

@@ -1,8 +1,8 @@
-//! Decodes the public keys of many validators at once, and checks that they belong together.
+//! Decodes the public keys of many validators at once, and checks that each validator's share keys match its group key.
 //!
-//! The keys of a threshold of shares determine all other keys of a validator, so only these are decoded and checked for the
-//! subgroup. The others are computed from them, which costs less, and compared with the given bytes. A point has only one
-//! encoding.
+//! A threshold of share keys determines all other keys of a validator, so only these keys are decoded and get a subgroup check. The other
+//! keys are interpolated, which is cheaper, and their encodings are compared with the given bytes. The comparison is sound because a point
+//! has only one encoding.
 
 use blst::{blst_p1_affine, min_pk};
 
@@ -15,55 +15,79 @@ use crate::{GroupPublicKey, PublicKey, SharePublicKey};
 /// The public keys of one validator, compressed.
 #[derive(Clone, Debug)]
 pub struct CompressedSharing<'a> {
-    /// Its own.
+    /// The validator's own public key.
     pub group: &'a [u8; 48],
-    /// Its shares', in order from share 1.
+    /// The public keys of the validator's shares, in order from share 1.
     pub shares: Vec<&'a [u8; 48]>,
 }
 
-/// The keys of all validators, if all are valid as [`PublicKey::from_bytes`] and [`check_sharing`](crate::check_sharing)
-/// say. Otherwise these functions find the invalid one.
+/// Decodes the keys of all validators. Returns `None` if [`PublicKey::from_bytes`] or [`check_sharing`](crate::check_sharing) would reject
+/// any key. The caller can then use those functions to find the invalid key.
 ///
-/// `seed` is 32 bytes from a source of cryptographic randomness, drawn when the keys are known: an attacker who can predict it
-/// can use points outside the subgroup.
+/// `seed` must be cryptographic randomness that is drawn after the keys are known. An attacker who can predict the seed can get points
+/// outside the subgroup accepted.
 pub fn decode_sharings(
     threshold: u8,
     sharings: &[CompressedSharing<'_>],
     seed: [u8; 32],
 ) -> Option<Vec<(GroupPublicKey, Vec<SharePublicKey>)>> {
-    let Some(count) = sharings.first().map(|sharing| sharing.shares.len()) else { return Some(Vec::new()) };
-    let count = u8::try_from(count).ok().filter(|count| (1..=*count).contains(&threshold))?;
+    let Some(first) = sharings.first() else { return Some(Vec::new()) };
+    let count = u8::try_from(first.shares.len()).ok()?;
+    if !(1..=count).contains(&threshold) {
+        return None;
+    }
     if sharings.iter().any(|sharing| sharing.shares.len() != usize::from(count)) {
         return None;
     }
-    let places: Vec<u8> = (1..=threshold).collect();
-    let targets = (1..=count).skip(places.len()).chain([0]);
-    let others: Vec<Lagrange> = targets.map(|target| Lagrange::new(target, &places)).collect();
 
-    let decode = |key: &&[u8; 48]| min_pk::PublicKey::uncompress(*key).map(blst_p1_affine::from).ok();
-    let decoded = sharings.iter().flat_map(|sharing| &sharing.shares[..places.len()]).map(decode);
-    let decoded: Vec<blst_p1_affine> = decoded.collect::<Option<_>>()?;
+    // Decode the first `threshold` share keys of each validator.
+    let places: Vec<u8> = (1..=threshold).collect();
+    let mut decoded = Vec::new();
+    for sharing in sharings {
+        for key in &sharing.shares[..places.len()] {
+            decoded.push(blst_p1_affine::from(min_pk::PublicKey::uncompress(*key).ok()?));
+        }
+    }
     if !are_all_sound(&decoded, &mut Coefficients::new(seed)) {
         return None;
     }
-    let interpolate = |points| others.iter().map(move |other| other.interpolate::<G1>(points));
-    let computed: Vec<_> = decoded.chunks_exact(places.len()).flat_map(interpolate).collect();
+
+    // Interpolate each validator's remaining share keys, and then its group key at x = 0.
+    let targets = (1..=count).skip(places.len()).chain([0]);
+    let interpolations: Vec<Lagrange> = targets.map(|target| Lagrange::new(target, &places)).collect();
+    let mut computed = Vec::new();
+    for points in decoded.chunks_exact(places.len()) {
+        computed.extend(interpolations.iter().map(|lagrange| lagrange.interpolate::<G1>(points)));
+    }
     let computed = G1::to_affine(&computed);
 
-    let keys =
-        sharings.iter().zip(decoded.chunks_exact(places.len())).zip(computed.chunks_exact(others.len()));
-    keys.map(|((sharing, decoded), computed)| {
-        let written = sharing.shares[places.len()..].iter().copied().chain([sharing.group]);
-        let key = |(point, bytes): (&blst_p1_affine, &[u8; 48])| {
-            let key = PublicKey((*point).into());
-            (*point != blst_p1_affine::default() && key.to_bytes() == *bytes).then_some(key)
-        };
-        let mut rest = computed.iter().zip(written).map(key).collect::<Option<Vec<_>>>()?;
-        let group = GroupPublicKey(rest.pop()?);
-        let decoded = decoded.iter().map(|point| PublicKey((*point).into()));
-        Some((group, decoded.chain(rest).map(SharePublicKey).collect()))
-    })
-    .collect()
+    let per_validator = decoded.chunks_exact(places.len()).zip(computed.chunks_exact(interpolations.len()));
+    sharings
+        .iter()
+        .zip(per_validator)
+        .map(|(sharing, (decoded, computed))| confirm_keys(sharing, decoded, computed))
+        .collect()
+}
+
+/// Returns one validator's keys, if the `computed` points match their encodings in `sharing`.
+///
+/// `decoded` holds the first share keys. `computed` holds the remaining share keys, followed by the group key.
+fn confirm_keys(
+    sharing: &CompressedSharing<'_>,
+    decoded: &[blst_p1_affine],
+    computed: &[blst_p1_affine],
+) -> Option<(GroupPublicKey, Vec<SharePublicKey>)> {
+    let mut keys: Vec<PublicKey> = decoded.iter().map(|point| PublicKey((*point).into())).collect();
+    let encodings = sharing.shares[decoded.len()..].iter().copied().chain([sharing.group]);
+    for (point, encoding) in computed.iter().zip(encodings) {
+        let key = PublicKey((*point).into());
+        if *point == blst_p1_affine::default() || key.to_bytes() != *encoding {
+            return None;
+        }
+        keys.push(key);
+    }
+    let group = GroupPublicKey(keys.pop()?);
+    Some((group, keys.iter().copied().map(SharePublicKey).collect()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The check e(g, Σ rᵢ·Sᵢ) = Π e(Σ rᵢ·Kᵢ, H(m)) over signatures Sᵢ with keys Kᵢ, one factor per message m.
 //!
-//! With random 64-bit rᵢ it holds for a batch with an invalid signature with a probability of 2⁻⁶⁴. It does not detect parts
-//! of a signature outside the subgroup, whose order has small factors. So every signature must also be checked for the
-//! subgroup, one by one or by the sums of the combination (`mixture.rs`).
+//! With random 64-bit coefficients rᵢ, a batch with an invalid signature passes with probability 2⁻⁶⁴. The check does not reliably detect a
+//! signature's component outside the subgroup, whose order may be small. So every signature also needs a subgroup check, either by itself
+//! or in a batch (`mixture.rs`).
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,18 @@ use crate::native::points::{self, Curve, G1, G2};
 use crate::native::public_multiples;
 use crate::signature::is_identity;
 
-/// Failed batches up to this size are verified one by one: halving further would save nothing.
+/// A failed batch of at most this size is verified one signature at a time, because further bisection would save nothing.
 const SINGLY: usize = 8;
 
-/// Signatures from which on it costs less to check sums of them for the subgroup than each.
+/// The number of signatures at which the batched subgroup check becomes faster than checking each signature.
 const MANY: usize = 40;
 
-/// Terms of a sum up to which it costs less to prepare all sums' points together.
+/// The maximum number of terms per sum for which `public_multiples::sums` is faster than blst's multi-scalar multiplication.
 const FEW: usize = 4;
 
-/// One signature to verify. The key is in its subgroup and not the identity, and so is the signature where nothing else
-/// is said.
+/// One signature to verify, with its key and message.
+///
+/// The key must be in the subgroup and not the identity. The same holds for the signature, except in the verifier's `*_unchecked` methods.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) key: min_pk::PublicKey,
@@ -39,13 +40,13 @@ pub(crate) struct Entry {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Verdict {
     pub(crate) holds: bool,
-    /// The checks its signature went through, alone or with others.
+    /// The number of pairing checks that included the entry's signature.
     pub(crate) checks: usize,
 }
 
-/// Verifies signatures over messages that it hashes once each.
+/// Verifies signatures singly or in batches, and hashes each distinct message only once.
 pub(crate) struct Verifier<'a> {
-    /// Without coefficients nothing is verified jointly.
+    /// The random coefficients for batch checks. With `None`, each signature is verified by itself.
     coefficients: Option<Coefficients>,
     numbers: BTreeMap<&'a [u8], usize>,
     hashes: Vec<blst_p2_affine>,
@@ -56,25 +57,26 @@ impl<'a> Verifier<'a> {
         Verifier { coefficients, numbers: BTreeMap::new(), hashes: Vec::new() }
     }
 
-    /// The number under which this verifier knows the message.
+    /// Registers a message, and returns the number by which entries refer to it.
     pub(crate) fn message(&mut self, message: &'a [u8]) -> usize {
         self.message_with(message, None)
     }
 
-    /// The same for a message whose hash may be known.
+    /// Registers a message, and returns its number. If `hashed` is given, the message is not hashed again.
     pub(crate) fn message_with(&mut self, message: &'a [u8], hashed: Option<&HashedMessage>) -> usize {
         *self.numbers.entry(message).or_insert_with(|| {
-            self.hashes.push(hashed.copied().unwrap_or_else(|| HashedMessage::new(message)).0);
+            let hashed = hashed.copied().unwrap_or_else(|| HashedMessage::new(message));
+            self.hashes.push(hashed.0);
             self.hashes.len() - 1
         })
     }
 
-    /// The hash of the message with that number.
+    /// Returns the curve point of the message with this number.
     pub(crate) fn hash(&self, message: usize) -> HashedMessage {
         HashedMessage(self.hashes[message])
     }
 
-    /// Whether all entries hold, in one check.
+    /// Whether all entries' signatures are valid. Uses a single pairing check if the verifier has coefficients.
     pub(crate) fn all_hold(&mut self, entries: &[Entry]) -> bool {
         match (entries, &mut self.coefficients) {
             ([], _) => true,
@@ -87,8 +89,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// The same for signatures of which nothing is known but that they are on the curve. None if one is the identity or
-    /// outside the subgroup.
+    /// Whether all entries' signatures are valid, for signatures that have had no subgroup check. Returns `None` if a signature is the
+    /// identity or outside the subgroup.
     pub(crate) fn all_hold_unchecked(&mut self, entries: &[Entry]) -> Option<bool> {
         match &mut self.coefficients {
             Some(coefficients) if entries.len() >= MANY => {
@@ -97,28 +99,36 @@ impl<'a> Verifier<'a> {
                 }
                 let factors = coefficients.factors(entries.len());
                 let mixture = mix(&signatures(entries), &factors)?;
-                let (entries, amounts) = with_amounts(entries, &factors);
-                Some(self.combination_is(&mixture, &entries, &amounts, Factor::BITS))
+                let (entries, magnitudes) = move_signs_to_keys(entries, &factors);
+                Some(self.verify_mixture(&mixture, &entries, &magnitudes, Factor::BITS))
             }
-            _ => entries.iter().all(|entry| is_sound(&entry.signature)).then(|| self.all_hold(entries)),
+            _ => {
+                if !entries.iter().all(|entry| is_sound(&entry.signature)) {
+                    return None;
+                }
+                Some(self.all_hold(entries))
+            }
         }
     }
 
-    /// Which entries hold, of which nothing is known but that their signatures are on the curve.
+    /// Returns whether each entry's signature is valid, for signatures that have had no subgroup check.
     pub(crate) fn judge_unchecked(&mut self, entries: &[Entry]) -> Vec<bool> {
         let all_hold = self.all_hold_unchecked(entries);
         if all_hold == Some(true) {
             return vec![true; entries.len()];
         }
-        // Where all are in the subgroup that is known already, but it costs little beside the search.
-        let sound: Vec<bool> = entries.iter().map(|entry| is_sound(&entry.signature)).collect();
-        let checked: Vec<Entry> =
-            entries.iter().zip(&sound).filter(|(_, sound)| **sound).map(|(entry, _)| *entry).collect();
-        let mut verdicts = self.judge(&checked).into_iter();
-        sound.into_iter().map(|sound| sound && verdicts.next().is_some_and(|verdict| verdict.holds)).collect()
+        // These subgroup checks may repeat work of the batch check, but they are cheap compared with the search below.
+        let positions: Vec<usize> =
+            (0..entries.len()).filter(|position| is_sound(&entries[*position].signature)).collect();
+        let in_subgroup: Vec<Entry> = positions.iter().map(|position| entries[*position]).collect();
+        let mut are_valid = vec![false; entries.len()];
+        for (position, verdict) in positions.into_iter().zip(self.judge(&in_subgroup)) {
+            are_valid[position] = verdict.holds;
+        }
+        are_valid
     }
 
-    /// Which entries hold. Costs one check if all do.
+    /// Returns a verdict for each entry. If all signatures are valid, a single batch check is enough.
     pub(crate) fn judge(&mut self, entries: &[Entry]) -> Vec<Verdict> {
         let mut verdicts = vec![Verdict::default(); entries.len()];
         if self.coefficients.is_some() && entries.len() > 1 {
@@ -129,18 +139,18 @@ impl<'a> Verifier<'a> {
         verdicts
     }
 
+    /// Verifies the entries as one batch, and searches for the invalid entries if the batch fails.
     fn judge_jointly(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
         verdicts.iter_mut().for_each(|verdict| verdict.checks += 1);
         if self.all_hold(entries) {
             verdicts.iter_mut().for_each(|verdict| verdict.holds = true);
         } else {
-            self.find_false(entries, verdicts);
+            self.find_invalid(entries, verdicts);
         }
     }
 
-    /// Halves entries that do not hold together until they are few, then checks each. No signer is blamed by
-    /// inference.
-    fn find_false(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
+    /// Finds the invalid entries of a failed batch by bisection. An entry is marked as invalid only after it has failed a check by itself.
+    fn find_invalid(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
         if entries.len() <= SINGLY {
             return self.judge_singly(entries, verdicts);
         }
@@ -148,8 +158,8 @@ impl<'a> Verifier<'a> {
         let (left, right) = verdicts.split_at_mut(middle);
         self.judge_jointly(&entries[..middle], left);
         if left.iter().all(|verdict| verdict.holds) {
-            // So what is false is on the right, and checking that half as a whole can be left out.
-            self.find_false(&entries[middle..], right);
+            // The left half is valid, so the right half must have an invalid entry. Skip the batch check of the right half.
+            self.find_invalid(&entries[middle..], right);
         } else {
             self.judge_jointly(&entries[middle..], right);
         }
@@ -163,46 +173,47 @@ impl<'a> Verifier<'a> {
     }
 
     fn holds(&self, entry: &Entry) -> bool {
-        balanced(&[self.hashes[entry.message]], &[entry.key.into()], &entry.signature.into())
+        pairings_match(&[self.hashes[entry.message]], &[entry.key.into()], &entry.signature.into())
     }
 
-    /// `scalars` holds one coefficient per entry.
+    /// Whether the random linear combination of the entries verifies. `scalars` holds one coefficient per entry.
     fn combination_holds(&self, entries: &[Entry], scalars: &[u8]) -> bool {
         let bits = COEFFICIENT_BYTES * 8;
         let mixture = signatures(entries).mult(scalars, bits);
-        self.combination_is(&mixture, entries, scalars, bits)
+        self.verify_mixture(&mixture, entries, scalars, bits)
     }
 
-    /// Whether the entries' keys and messages ask for that combination of their signatures, with scalars of so many bits.
-    fn combination_is(&self, mixture: &blst_p2, entries: &[Entry], scalars: &[u8], bits: usize) -> bool {
+    /// Runs the batch's pairing check. `mixture` is the sum of the entries' signatures, each multiplied by its scalar of `bits` bits.
+    fn verify_mixture(&self, mixture: &blst_p2, entries: &[Entry], scalars: &[u8], bits: usize) -> bool {
         let signature: blst_p2_affine = min_pk::AggregateSignature::from(*mixture).to_signature().into();
         let terms = || entries.iter().zip(scalars.chunks_exact(bits.div_ceil(8)));
-        // e(K, H)·e(K′, H) = e(K + K′, H).
+        // Entries with the same message share one pairing, because e(K, H)·e(K′, H) = e(K + K′, H).
         let mut by_message: BTreeMap<usize, Terms<G1>> = BTreeMap::new();
         for (entry, scalar) in terms() {
             by_message.entry(entry.message).or_default().push(entry.key.into(), scalar);
         }
         if by_message.len() > 1 {
-            // e(K, H)·e(K, H′) = e(K, H + H′). Adding up hashes costs more, so there must be fewer keys by far.
+            // Entries with the same key can share a pairing instead, because e(K, H)·e(K, H′) = e(K, H + H′). Adding hashes in G2 is
+            // slower, so this pays only with at most half as many keys as messages.
             let mut by_key: BTreeMap<[u64; 6], (blst_p1_affine, Terms<G2>)> = BTreeMap::new();
             for (entry, scalar) in terms() {
                 let key: blst_p1_affine = entry.key.into();
-                // A key and its opposite have the same x.
+                // Grouping by x-coordinate puts a key and its negation together. For the negated key, negate the hash instead.
                 let (first, hashes) = by_key.entry(key.x.l).or_insert_with(|| (key, Terms::default()));
                 hashes.push(G2::negate_if(*first != key, &self.hashes[entry.message]), scalar);
             }
             if 2 * by_key.len() <= by_message.len() {
                 let (keys, hashes): (Vec<_>, Vec<_>) = by_key.into_values().unzip();
-                return balanced(&sums(&hashes, bits), &keys, &signature);
+                return pairings_match(&sums(&hashes, bits), &keys, &signature);
             }
         }
         let (messages, keys): (Vec<_>, Vec<_>) = by_message.into_iter().unzip();
         let hashes: Vec<_> = messages.into_iter().map(|message| self.hashes[message]).collect();
-        balanced(&hashes, &sums(&keys, bits), &signature)
+        pairings_match(&hashes, &sums(&keys, bits), &signature)
     }
 }
 
-/// Points and what each is multiplied by, little-endian and one after another.
+/// The terms of a multi-scalar multiplication: the points, and their concatenated little-endian scalars.
 struct Terms<C: Curve>(Vec<C::Affine>, Vec<u8>);
 
 impl<C: Curve> Default for Terms<C> {
@@ -217,36 +228,37 @@ impl<C: Curve> Terms<C> {
         self.1.extend_from_slice(scalar);
     }
 
-    /// The points, each with its scalar of so many bytes.
+    /// Returns each point with its scalar. Each scalar is `bytes` bytes long.
     fn pairs(&self, bytes: usize) -> Vec<(C::Affine, u128)> {
-        let number =
-            |scalar: &[u8]| scalar.iter().rev().fold(0, |number, byte| number << 8 | u128::from(*byte));
-        self.0.iter().copied().zip(self.1.chunks_exact(bytes).map(number)).collect()
+        let to_integer =
+            |scalar: &[u8]| scalar.iter().rev().fold(0, |value, byte| value << 8 | u128::from(*byte));
+        let scalars = self.1.chunks_exact(bytes).map(to_integer);
+        self.0.iter().copied().zip(scalars).collect()
     }
 }
 
-/// The sum of each. None is empty.
-fn sums<C: Curve>(all: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
-    let sums: Vec<C::Projective> = if all.iter().all(|Terms(points, _)| points.len() <= FEW) {
-        public_multiples::sums::<C>(
-            &all.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect::<Vec<_>>(),
-        )
+/// Computes Σ scalarᵢ·pointᵢ for each list of terms. No list may be empty.
+fn sums<C: Curve>(term_lists: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
+    let sums: Vec<C::Projective> = if term_lists.iter().all(|Terms(points, _)| points.len() <= FEW) {
+        let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
+        public_multiples::sums::<C>(&pairs)
     } else {
-        all.iter().map(|Terms(points, scalars)| C::multiply_each(points, scalars, bits)).collect()
+        term_lists.iter().map(|Terms(points, scalars)| C::multiply_each(points, scalars, bits)).collect()
     };
     C::to_affine(&sums)
 }
 
-/// The factors' amounts one after another, and the entries with the opposite key where a factor is below zero.
-fn with_amounts(entries: &[Entry], factors: &[Factor]) -> (Vec<Entry>, Vec<u8>) {
-    let mut amounts = Vec::new();
-    let signed = |(entry, factor): (&Entry, &Factor)| {
-        let (is_negative, amount) = factor.parts();
-        amounts.extend(amount);
+/// Negates the key of each entry whose factor is negative. Returns the new entries, and the factors' absolute values, concatenated.
+fn move_signs_to_keys(entries: &[Entry], factors: &[Factor]) -> (Vec<Entry>, Vec<u8>) {
+    let mut signed_entries = Vec::with_capacity(entries.len());
+    let mut magnitudes = Vec::new();
+    for (entry, factor) in entries.iter().zip(factors) {
+        let (is_negative, magnitude) = factor.parts();
+        magnitudes.extend(magnitude);
         let key = if is_negative { G1::negate(&entry.key.into()).into() } else { entry.key };
-        Entry { key, ..*entry }
-    };
-    (entries.iter().zip(factors).map(signed).collect(), amounts)
+        signed_entries.push(Entry { key, ..*entry });
+    }
+    (signed_entries, magnitudes)
 }
 
 fn signatures(entries: &[Entry]) -> Vec<blst_p2_affine> {
@@ -258,9 +270,11 @@ pub(crate) fn is_sound(signature: &min_pk::Signature) -> bool {
     signature.validate(true).is_ok()
 }
 
-/// Whether e(g, signature) = Π e(keyᵢ, hashᵢ). Never for the identity, in which pairings would say nothing:
-/// sums of keys or hashes reach it by chance only, and then the entries are verified one by one.
-fn balanced(hashes: &[blst_p2_affine], keys: &[blst_p1_affine], signature: &blst_p2_affine) -> bool {
+/// Whether e(g, signature) = Π e(keyᵢ, hashᵢ).
+///
+/// Returns false if any point is the identity, whose pairing proves nothing. A random sum is the identity only by chance, and the caller
+/// then verifies the entries separately.
+fn pairings_match(hashes: &[blst_p2_affine], keys: &[blst_p1_affine], signature: &blst_p2_affine) -> bool {
     let identity = blst_p2_affine::default();
     if *signature == identity || hashes.contains(&identity) || keys.contains(&blst_p1_affine::default()) {
         return false;

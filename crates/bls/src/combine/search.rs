@@ -1,4 +1,4 @@
-//! Finds the invalid partials of a batch that failed.
+//! Finds the invalid partial signatures in a batch that failed verification.
 //!
 //! ```text
 //!  partials of share 1 ──► one check: all Good, or all Suspect
@@ -8,8 +8,8 @@
 //!        └── items without ──► verify their Suspects, halving ──► combine what is Good
 //! ```
 //!
-//! If enough other members are honest, this costs one check for each share and one more for the results, however
-//! many partials of one member are invalid. So a liar causes three times the usual work, once.
+//! With enough honest members, the search costs one check per share and one check for the results, however many of one member's partial
+//! signatures are invalid. A lying member thus causes about three times the usual work.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ use crate::ShareIndex;
 use crate::batch::Entry;
 use crate::signature::is_identity;
 
-/// A partial: its task and its place there.
+/// The location of a partial signature: the index of its task, and its index within that task.
 type Place = (usize, usize);
 
 impl Combination<'_> {
-    /// Combines the tasks whose unchecked combination failed, as far as possible.
+    /// Finds the invalid partial signatures of the `failed` tasks, and combines the valid partial signatures where enough remain.
     pub(super) fn search(&mut self, failed: &[usize]) {
         self.test_shares(failed);
         self.test_suspects(&self.without_quorum(failed));
@@ -39,73 +39,80 @@ impl Combination<'_> {
         self.test_suspects(&unsettled);
     }
 
-    /// Verifies the partials of one share after the other, each share's in one check.
+    /// Verifies the tasks' partial signatures with one batch check per share. If a batch of several fails, they all become suspects.
     fn test_shares(&mut self, tasks: &[usize]) {
         for places in self.by_share(tasks).into_values() {
             let (places, entries) = self.sound_entries(&places);
-            let holds = self.verifier.all_hold(&entries);
+            let status = if self.verifier.all_hold(&entries) {
+                PartialStatus::Good
+            } else if entries.len() == 1 {
+                PartialStatus::Bad
+            } else {
+                PartialStatus::Suspect
+            };
             for (task, partial) in &places {
                 self.tasks[*task].checks += 1;
-                self.tasks[*task].statuses[*partial] = match (holds, entries.len()) {
-                    (true, _) => PartialStatus::Good,
-                    (false, 1) => PartialStatus::Bad,
-                    (false, _) => PartialStatus::Suspect,
-                };
+                self.tasks[*task].statuses[*partial] = status;
             }
         }
     }
 
-    /// The untested partials of the tasks by share. A share's second partial for one task is counted apart,
-    /// so that no two of one check belong to the same task.
+    /// Groups the tasks' untested partial signatures by share.
+    ///
+    /// If a share has several partial signatures for one task, they go into separate groups, so that a group has at most one entry per
+    /// task.
     fn by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Place>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Place>> = BTreeMap::new();
         for index in tasks {
             let task = &self.tasks[*index];
             for (place, partial) in task.partials.iter().enumerate() {
                 if task.statuses[place] == PartialStatus::Untested {
-                    let earlier =
-                        task.partials[..place].iter().filter(|other| other.share() == partial.share());
-                    groups.entry((partial.share(), earlier.count())).or_default().push((*index, place));
+                    let share = partial.share();
+                    let earlier_of_share =
+                        task.partials[..place].iter().filter(|other| other.share() == share).count();
+                    groups.entry((share, earlier_of_share)).or_default().push((*index, place));
                 }
             }
         }
         groups
     }
 
-    /// The partials that are in the subgroup, as entries; the others are bad.
+    /// Returns the locations and verifier entries of the partial signatures that pass the subgroup check. Marks the others as bad.
     fn sound_entries(&mut self, places: &[Place]) -> (Vec<Place>, Vec<Entry>) {
-        let mut sound = Vec::with_capacity(places.len());
+        let mut in_subgroup = Vec::with_capacity(places.len());
         let mut entries = Vec::with_capacity(places.len());
         for (index, partial) in places {
             let task = &mut self.tasks[*index];
             match task.entry(*partial).filter(|entry| entry.signature.subgroup_check()) {
                 Some(entry) => {
-                    sound.push((*index, *partial));
+                    in_subgroup.push((*index, *partial));
                     entries.push(entry);
                 }
                 None => task.statuses[*partial] = PartialStatus::Bad,
             }
         }
-        (sound, entries)
+        (in_subgroup, entries)
     }
 
-    /// The tasks whose good partials do not suffice.
+    /// Returns the tasks that have fewer good partial signatures than the threshold.
     fn without_quorum(&self, tasks: &[usize]) -> Vec<usize> {
-        let short = |index: &usize| {
+        let lacks_quorum = |index: &usize| {
             self.tasks[*index].shares_with(PartialStatus::Good).len() < usize::from(self.threshold)
         };
-        tasks.iter().copied().filter(short).collect()
+        tasks.iter().copied().filter(lacks_quorum).collect()
     }
 
-    /// Verifies every suspect of the tasks, so that none is left.
+    /// Verifies all suspect partial signatures of the tasks, and marks each as good or bad.
     fn test_suspects(&mut self, tasks: &[usize]) {
-        let mut places: Vec<Place> = tasks
-            .iter()
-            .flat_map(|index| self.tasks[*index].suspects().into_iter().map(|partial| (*index, partial)))
-            .collect();
-        // Grouped by share, so that a liar's are next to each other and the halves of honest ones hold.
+        let mut places: Vec<Place> = Vec::new();
+        for task in tasks {
+            for partial in self.tasks[*task].suspects() {
+                places.push((*task, partial));
+            }
+        }
+        // Sort by share. A liar's signatures are then adjacent, so bisection can accept the honest signatures in large groups.
         places.sort_by_key(|(task, partial)| (self.tasks[*task].partials[*partial].share(), *task));
-        // All of them have a share key and are in the subgroup, or they would be bad already.
+        // `filter_map` drops nothing here: a partial signature without a share key is marked as bad, and never as a suspect.
         let entries: Vec<Entry> =
             places.iter().filter_map(|(task, partial)| self.tasks[*task].entry(*partial)).collect();
         for ((task, partial), verdict) in places.into_iter().zip(self.verifier.judge(&entries)) {
@@ -115,15 +122,12 @@ impl Combination<'_> {
         }
     }
 
-    /// Combines good partials and settles the tasks whose result verifies: all, if the keys belong together.
+    /// Combines the verified partial signatures, and stores each result that verifies. A result fails only if the share keys do not match
+    /// the group key.
     fn combine_good(&mut self, tasks: &[usize]) {
-        let candidates: Vec<Candidate> = self
-            .candidates(tasks, PartialStatus::Good)
-            .into_iter()
-            // Sums of good partials are in the subgroup as those are, but keys that do not belong together
-            // may add up to nothing.
-            .filter(|candidate| !is_identity(&candidate.signature))
-            .collect();
+        let mut candidates = self.candidates(tasks, PartialStatus::Good);
+        // A combination of valid partial signatures is in the subgroup. But it can be the identity if the share keys are inconsistent.
+        candidates.retain(|candidate| !is_identity(&candidate.signature));
         let entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
         for (candidate, verdict) in candidates.iter().zip(self.verifier.judge(&entries)) {
             let task = &mut self.tasks[candidate.task];

@@ -1,4 +1,4 @@
-//! One item, with the status of each of its partials.
+//! A task is one validator's item in a batch, together with the status of each partial signature.
 
 use blst::{blst_p2, blst_p2_affine, min_pk};
 
@@ -13,20 +13,20 @@ use crate::{GroupPublicKey, GroupSignature, PartialSignature, ShareIndex, ShareP
 pub(super) enum PartialStatus {
     /// Not checked yet.
     Untested,
-    /// It verifies under its share's key.
+    /// The partial signature verifies under its share's key.
     Good,
-    /// In the subgroup, but checked together with others of which at least one is invalid.
+    /// The partial signature is in the subgroup, but was part of a batch that failed verification.
     Suspect,
-    /// It does not verify.
+    /// The partial signature is invalid.
     Bad,
 }
 
 pub(super) struct Task<'a> {
     pub(super) key: &'a GroupPublicKey,
-    /// The message's number at the verifier.
+    /// The number that the verifier has assigned to the signed message.
     pub(super) message: usize,
     pub(super) partials: &'a [PartialSignature],
-    /// By partial.
+    /// The status of each entry of `partials`.
     pub(super) statuses: Vec<PartialStatus>,
     pub(super) checks: usize,
     shares: &'a [SharePublicKey],
@@ -40,7 +40,7 @@ impl<'a> Task<'a> {
         message: usize,
         partials: &'a [PartialSignature],
     ) -> Task<'a> {
-        // A share number without a key has no valid signature.
+        // A partial signature is bad from the start if its share number has no public key.
         let statuses = partials
             .iter()
             .map(|partial| match share_key(shares, partial.share()) {
@@ -51,44 +51,43 @@ impl<'a> Task<'a> {
         Task { key, message, partials, statuses, checks: 0, shares, signature: None }
     }
 
-    /// The shares with a partial of that status, rising.
+    /// Returns the shares that have a partial signature with `status`, in ascending order.
     pub(super) fn shares_with(&self, status: PartialStatus) -> Vec<ShareIndex> {
         self.shares_where(|other| other == status)
     }
 
-    /// The quorum's combination of the first partial of that status of each share. Each share must have
-    /// one.
+    /// Interpolates the validator's signature from the quorum's partial signatures. Each share must have a partial signature with `status`.
     pub(super) fn interpolate(&self, quorum: &Quorum, status: PartialStatus) -> blst_p2 {
         quorum.lagrange.interpolate::<G2>(&self.points(&quorum.shares, status))
     }
 
-    /// The partial as an entry for the verifier, if its share has a key.
+    /// Returns the verifier's entry for the partial signature at index `partial`, or `None` if its share has no public key.
     pub(super) fn entry(&self, partial: usize) -> Option<Entry> {
         let signature = &self.partials[partial];
         let key = share_key(self.shares, signature.share())?.0.0;
         Some(Entry { key, message: self.message, signature: *signature.point() })
     }
 
-    /// The places of the suspects.
+    /// Returns the indices of the suspect partial signatures.
     pub(super) fn suspects(&self) -> Vec<usize> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }
 
-    /// Checks every suspect against the valid partials, of which there must be `threshold`. They determine the
-    /// polynomial, and with it the valid signature of each share, without a pairing.
+    /// Marks each suspect as good or bad, without a pairing. Needs `threshold` good partial signatures, from which the valid signature of
+    /// every other share can be interpolated.
     pub(super) fn judge_suspects(&mut self, threshold: usize) {
-        let mut base = self.shares_with(PartialStatus::Good);
-        base.truncate(threshold);
-        let points = self.points(&base, PartialStatus::Good);
+        let mut good_shares = self.shares_with(PartialStatus::Good);
+        good_shares.truncate(threshold);
+        let points = self.points(&good_shares, PartialStatus::Good);
         for suspect in self.suspects() {
             let partial = &self.partials[suspect];
-            let expected = Lagrange::new(partial.share().number(), &numbers(&base));
-            let right = expected.passes_through::<G2>(&points, &(*partial.point()).into());
-            self.statuses[suspect] = if right { PartialStatus::Good } else { PartialStatus::Bad };
+            let lagrange = Lagrange::new(partial.share().number(), &numbers(&good_shares));
+            let is_valid = lagrange.passes_through::<G2>(&points, &(*partial.point()).into());
+            self.statuses[suspect] = if is_valid { PartialStatus::Good } else { PartialStatus::Bad };
         }
     }
 
-    /// Takes the signature, which was just verified under the group's key.
+    /// Stores the combined signature. The caller must have verified the signature under the group key.
     pub(super) fn settle(&mut self, signature: min_pk::Signature) {
         self.signature = Some(GroupSignature::verified(Signature(signature)));
     }
@@ -105,6 +104,7 @@ impl<'a> Task<'a> {
         Outcome { signature, culprits: self.shares_with(PartialStatus::Bad), checks: self.checks }
     }
 
+    /// Returns the shares that have a partial signature with an accepted status, sorted and without duplicates.
     fn shares_where(&self, accepts: impl Fn(PartialStatus) -> bool) -> Vec<ShareIndex> {
         let mut shares: Vec<ShareIndex> = self
             .partials
@@ -118,16 +118,17 @@ impl<'a> Task<'a> {
         shares
     }
 
-    /// The first partial of that status of each share.
+    /// Returns each share's first partial signature with `status`, as a curve point. Panics if a share has no such signature.
     fn points(&self, shares: &[ShareIndex], status: PartialStatus) -> Vec<blst_p2_affine> {
-        let points: Vec<blst_p2_affine> = shares
-            .iter()
-            .filter_map(|share| {
-                let mut with_status = self.partials.iter().zip(&self.statuses);
-                with_status.find(|(partial, other)| partial.share() == *share && **other == status)
-            })
-            .map(|(partial, _)| (*partial.point()).into())
-            .collect();
+        let mut points: Vec<blst_p2_affine> = Vec::new();
+        for share in shares {
+            let mut partials = self.partials.iter().zip(&self.statuses);
+            let first_match = partials
+                .find(|(partial, partial_status)| partial.share() == *share && **partial_status == status);
+            if let Some((partial, _)) = first_match {
+                points.push((*partial.point()).into());
+            }
+        }
         assert_eq!(points.len(), shares.len(), "a quorum is chosen from the partials at hand");
         points
     }

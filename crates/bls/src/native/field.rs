@@ -1,4 +1,4 @@
-//! The field of the coordinates of signatures. Each operation takes the same time for every value.
+//! Arithmetic in Fp2, the field of the coordinates of G2 points. Every operation runs in constant time.
 
 use blst::{blst_fp_cneg, blst_fp2, blst_fp2_inverse, blst_fp2_mul, blst_fp2_sqr, blst_fp2_sub};
 
@@ -23,7 +23,7 @@ pub(super) fn square(value: &blst_fp2) -> blst_fp2 {
     out
 }
 
-/// One over the value. Zero stays zero.
+/// Returns the multiplicative inverse, or zero if the value is zero.
 pub(super) fn invert(value: &blst_fp2) -> blst_fp2 {
     let mut out = blst_fp2::default();
     // SAFETY: reads one field element, writes another.
@@ -31,29 +31,31 @@ pub(super) fn invert(value: &blst_fp2) -> blst_fp2 {
     out
 }
 
-/// The value with the opposite imaginary part.
+/// Returns the complex conjugate, which has the imaginary part negated.
 pub(super) fn conjugate(value: &blst_fp2) -> blst_fp2 {
     let mut out = *value;
-    // SAFETY: reads and writes one part each, of different elements.
+    // SAFETY: blst reads one initialized field element of `value`, and writes one of `out`.
     unsafe { blst_fp_cneg(&mut out.fp[1], &value.fp[1], true) };
     out
 }
 
-/// Replaces each value by one over it, for one inversion and three multiplications each (Montgomery, 1987). None is zero.
+/// Inverts all values in place with Montgomery's trick (1987), which takes one inversion and three multiplications per value. No value may
+/// be zero.
 pub(super) fn invert_all(values: &mut [blst_fp2]) {
     let Some((first, others)) = values.split_first_mut() else { return };
     let mut product = *first;
-    let mut before = Vec::with_capacity(others.len());
+    let mut prefix_products = Vec::with_capacity(others.len());
     for value in others.iter() {
-        before.push(product);
+        prefix_products.push(product);
         product = multiply(&product, value);
     }
     let mut inverse = invert(&product);
-    for (value, before) in others.iter_mut().zip(&before).rev() {
-        (*value, inverse) = (multiply(&inverse, before), multiply(&inverse, value));
+    // Going backwards, `inverse` is the inverse of the product of all values up to and including `value`.
+    for (value, prefix_product) in others.iter_mut().zip(&prefix_products).rev() {
+        (*value, inverse) = (multiply(&inverse, prefix_product), multiply(&inverse, value));
     }
     *first = inverse;
-    erase(&mut before);
+    erase(&mut prefix_products);
 }
 
 /// Overwrites values that depend on secrets.

@@ -1,7 +1,8 @@
-//! One point times many secrets: sums of its multiples from a table, which takes a third of the time that doubling does.
+//! Multiplies one fixed point by many secrets, using a table of the point's multiples. This is three times as fast as double-and-add.
 //!
-//! A secret is Σ dᵢ·32ⁱ with digits dᵢ from −16 to 15, and the table holds j·32ⁱ·P for each place i and size j. Every
-//! entry of a place is read whatever the digit, and each place costs one addition, so the time tells nothing.
+//! A secret is written as Σ dᵢ·32ⁱ with digits dᵢ from −16 to 15. The table holds j·32ⁱ·P for each digit position i, called a *place*, and
+//! each j from 1 to 16. Each place reads all of its table entries and costs one addition, so the running time does not depend on the
+//! secret.
 
 use std::sync::LazyLock;
 
@@ -15,20 +16,20 @@ use super::points::{Curve, G1, G2, generator};
 /// Bits of a digit.
 const WIDTH: usize = 5;
 const LARGEST: usize = 1 << (WIDTH - 1);
-/// Digits of 255 bits and a carry.
+/// The number of digits of a secret: 51 digits for its 255 bits, and one digit for a carry.
 const PLACES: usize = 52;
 
-/// The generator times the secret: its public key. Takes the same time for every secret.
+/// Returns the generator times the secret, which is the secret's public key. Runs in constant time.
 pub(crate) fn of_generator(secret: &blst_scalar) -> blst_p1 {
     static MULTIPLES: LazyLock<Multiples<G1>> = LazyLock::new(|| Multiples::new(&generator()));
     MULTIPLES.times(secret)
 }
 
-/// Multiples of one point.
+/// A precomputed table of one point's multiples.
 pub(crate) struct Multiples<C: Curve>(Vec<C::Affine>);
 
 impl<C: Curve> Multiples<C> {
-    /// Costs as much as a dozen multiplications.
+    /// Builds the table, which costs about as much as a dozen scalar multiplications.
     pub(crate) fn new(point: &C::Affine) -> Multiples<C> {
         let mut multiples = Vec::with_capacity(PLACES * LARGEST);
         let mut unit = *point;
@@ -38,13 +39,13 @@ impl<C: Curve> Multiples<C> {
                 multiple = C::add(&multiple, &unit);
                 multiples.push(multiple);
             }
-            // The largest is half of the next place's unit.
+            // `multiple` is now 16·unit, so doubling it gives the next place's unit, 32·unit.
             unit = C::to_affine(&[C::double(&multiple)])[0];
         }
         Multiples(C::to_affine(&multiples))
     }
 
-    /// The point times the secret. Takes the same time for every secret.
+    /// Returns the table's point times the secret. Runs in constant time.
     pub(crate) fn times(&self, secret: &blst_scalar) -> C::Projective {
         let digits = Zeroizing::new(digits(&secret.b));
         let places = self.0.chunks_exact(LARGEST).zip(digits.iter());
@@ -55,37 +56,45 @@ impl<C: Curve> Multiples<C> {
 }
 
 impl Multiples<G2> {
-    /// The point times each secret, in two thirds of the time of [`times`](Multiples::times) for each. Takes the same time for all secrets.
+    /// Returns the table's point times each secret. Runs in constant time, and takes two thirds of the time of calling
+    /// [`times`](Multiples::times) for each secret.
     ///
-    /// The sums stay affine, and the additions of one place share their inversion. The formula needs two points that are neither equal nor
-    /// opposite, and they never are: the digits below place i add up to less than 32ⁱ in amount, a digit that is not zero to at least that,
-    /// and both together to less than the group's order. Only the last place could exceed it, so it is added with the complete formula.
+    /// The sums stay in affine form, and all additions of one place share a single field inversion. The affine formula fails for equal or
+    /// opposite points, but these cannot occur. In absolute value, the digits below place i sum to less than 32ⁱ, and a non-zero digit at
+    /// place i contributes at least 32ⁱ. Together they stay below the group order, except at the last place, which therefore uses the
+    /// complete formula.
     pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
         let digits = Zeroizing::new(secrets.iter().map(|secret| digits(&secret.b)).collect::<Vec<_>>());
-        let term = |place: usize, digit| choose::<G2>(&self.0[place * LARGEST..][..LARGEST], digit);
+        let table_entry = |place: usize, digit| choose::<G2>(&self.0[place * LARGEST..][..LARGEST], digit);
         let mut sums = vec![blst_p2_affine::default(); secrets.len()];
-        let (mut terms, mut inverses) = (sums.clone(), vec![blst_fp2::default(); secrets.len()]);
-        // While all digits so far are zero, a sum is the identity.
+        let mut terms = sums.clone();
+        let mut inverses = vec![blst_fp2::default(); secrets.len()];
+        // The bitwise OR of each secret's digits so far. While this value is zero, the secret's sum is the identity.
         let mut lower_digits = Zeroizing::new(vec![0_i8; secrets.len()]);
         for place in 0..PLACES - 1 {
-            for (at, digits) in digits.iter().enumerate() {
-                terms[at] = term(place, digits[place]);
-                // No point of the subgroup has x = 0, as the identity has here. So only two identities would have no inverse.
-                let mut other = sums[at];
-                G2::assign_if(lower_digits[at].ct_eq(&0) & digits[place].ct_eq(&0), &mut other, &self.0[0]);
-                inverses[at] = field::subtract(&terms[at].x, &other.x);
+            for (index, digits) in digits.iter().enumerate() {
+                terms[index] = table_entry(place, digits[place]);
+                // The difference of the x-coordinates must not be zero. Only the identity has x = 0 in the subgroup, so the difference is
+                // zero only if both points are the identity. In that case, substitute a dummy point.
+                let mut other = sums[index];
+                G2::assign_if(
+                    lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0),
+                    &mut other,
+                    &self.0[0],
+                );
+                inverses[index] = field::subtract(&terms[index].x, &other.x);
             }
             field::invert_all(&mut inverses);
-            for (at, digits) in digits.iter().enumerate() {
-                let are_identities = [lower_digits[at].ct_eq(&0), digits[place].ct_eq(&0)];
-                sums[at] = add_affine([&sums[at], &terms[at]], &inverses[at], are_identities);
-                lower_digits[at] |= digits[place];
+            for (index, digits) in digits.iter().enumerate() {
+                let are_identities = [lower_digits[index].ct_eq(&0), digits[place].ct_eq(&0)];
+                sums[index] = add_affine([&sums[index], &terms[index]], &inverses[index], are_identities);
+                lower_digits[index] |= digits[place];
             }
         }
-        let finish = |(sum, digits): (_, &[i8; PLACES])| {
-            G2::add(&G2::add(&blst_p2::default(), sum), &term(PLACES - 1, digits[PLACES - 1]))
+        let add_last_place = |(sum, digits): (_, &[i8; PLACES])| {
+            G2::add(&G2::add(&blst_p2::default(), sum), &table_entry(PLACES - 1, digits[PLACES - 1]))
         };
-        let products = sums.iter().zip(digits.iter()).map(finish).collect();
+        let products = sums.iter().zip(digits.iter()).map(add_last_place).collect();
         field::erase(
             sums.iter_mut()
                 .chain(&mut terms)
@@ -96,7 +105,8 @@ impl Multiples<G2> {
     }
 }
 
-/// The sum of two points with different x, given one over the second x minus the first. Either may be the identity.
+/// Adds two affine points with different x-coordinates, in constant time. `inverse` is 1/(right.x − left.x), and `are_identities` says
+/// which of the points are the identity.
 fn add_affine(
     [left, right]: [&blst_p2_affine; 2],
     inverse: &blst_fp2,
@@ -111,27 +121,29 @@ fn add_affine(
     sum
 }
 
-/// The digits of a little-endian number, the lowest first.
+/// Converts a little-endian number to signed base-32 digits from −16 to 15, with the lowest digit first.
 fn digits(number: &[u8; 32]) -> [i8; PLACES] {
     let mut carry = 0;
     std::array::from_fn(|place| {
-        let (byte, bit) = (place * WIDTH / 8, place * WIDTH % 8);
+        let byte = place * WIDTH / 8;
+        let bit = place * WIDTH % 8;
         let next = number.get(byte + 1).copied().unwrap_or_default();
         let bits = u16::from_le_bytes([number[byte], next]) >> bit;
         let digit = (bits & (2 * LARGEST as u16 - 1)) as i8 + carry;
-        // From 16 on the digit is taken from the next place.
+        // A digit of 16 or more becomes negative by subtracting 32, and carries one into the next place.
         carry = (digit + LARGEST as i8) >> WIDTH;
         digit - (carry << WIDTH)
     })
 }
 
-/// The multiple of that digit; the identity for zero.
+/// Looks up the table entry for a signed digit in constant time. Returns the identity for the digit zero.
 fn choose<C: Curve>(multiples: &[C::Affine], digit: i8) -> C::Affine {
+    // Compute the digit's absolute value without a branch. `sign` is −1 for a negative digit, and 0 otherwise.
     let sign = digit >> 7;
-    let size = ((digit ^ sign) - sign) as u8;
+    let magnitude = ((digit ^ sign) - sign) as u8;
     let mut chosen = C::Affine::default();
     for (number, multiple) in (1u8..).zip(multiples) {
-        C::assign_if(number.ct_eq(&size), &mut chosen, multiple);
+        C::assign_if(number.ct_eq(&magnitude), &mut chosen, multiple);
     }
     C::negate_if(sign != 0, &chosen)
 }

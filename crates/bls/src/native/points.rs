@@ -1,4 +1,4 @@
-//! Points of the two groups: what adding many of them with small factors needs, and hashing to a point.
+//! Point arithmetic in the groups G1 and G2, and hashing to G2.
 
 use std::sync::LazyLock;
 
@@ -15,38 +15,39 @@ use super::{Scalar, field};
 /// Bits of a scalar modulo r.
 pub(crate) const SCALAR_BITS: usize = 255;
 
-/// The amount of the parameter that the curve is made from. The order of its subgroup is `z⁴ − z² + 1`.
+/// The absolute value z of the BLS12-381 curve parameter. The order of the subgroup is `z⁴ − z² + 1`.
 pub(super) const Z: u64 = 0xd201_0000_0001_0000;
 
 /// A group of the curve. The default projective point is the identity.
 pub(crate) trait Curve {
-    /// A point as it is stored and sent. The default is the identity.
+    /// A point in affine coordinates, which are used for storage and encoding. The default is the identity.
     type Affine: Copy + Default;
-    /// A point under computation.
+    /// A point in projective coordinates, which are used during computations.
     type Projective: Copy + Default;
 
     fn double(point: &Self::Projective) -> Self::Projective;
-    /// Complete: equal points and the identity are added rightly too.
+    /// Adds two points. The formula is complete, so it also handles equal points and the identity.
     fn add(left: &Self::Projective, right: &Self::Affine) -> Self::Projective;
-    /// The point's opposite, if asked for; takes the same time if not.
-    fn negate_if(is_asked: bool, point: &Self::Affine) -> Self::Affine;
-    /// Assigns a point, or takes as long without doing so.
+    /// Negates the point if `should_negate` is true. Runs in constant time.
+    fn negate_if(should_negate: bool, point: &Self::Affine) -> Self::Affine;
+    /// Copies `point` into `to` if `choice` is set. Runs in constant time.
     fn assign_if(choice: Choice, to: &mut Self::Affine, point: &Self::Affine);
-    /// Costs less for many points at once than for each alone.
+    /// Converts points to affine coordinates. Converting many points together is faster than converting each alone.
     fn to_affine(points: &[Self::Projective]) -> Vec<Self::Affine>;
-    /// Right for points of the subgroup; for others it gives some point of the curve. Takes the same time for every factor.
+    /// Multiplies a point by a scalar in constant time. The result is correct only for points in the subgroup.
     fn multiply(point: &Self::Projective, factor: &Scalar) -> Self::Projective;
-    /// The sum of the points, each times its little-endian scalar of so many bits in whole bytes. At least one point.
+    /// Computes Σ scalarᵢ·pointᵢ for at least one point. `scalars` holds the little-endian scalars of `bits` bits, each padded to whole
+    /// bytes.
     fn multiply_each(points: &[Self::Affine], scalars: &[u8], bits: usize) -> Self::Projective;
     fn is_identity(point: &Self::Projective) -> bool;
-    /// Whether a point of the curve is in the subgroup; the identity is.
+    /// Whether a point on the curve is in the prime order subgroup. The identity counts as a member.
     fn is_in_subgroup(point: &Self::Projective) -> bool;
 
     fn negate(point: &Self::Affine) -> Self::Affine {
         Self::negate_if(true, point)
     }
 
-    /// Right for points of the subgroup; for others it gives some point of the curve.
+    /// Multiplies a point by the inverse of `divisor`. The result is correct only for points in the subgroup.
     fn divide(point: &Self::Projective, divisor: u64) -> Self::Projective {
         Self::multiply(point, &Scalar::from_u64(divisor).invert())
     }
@@ -76,10 +77,10 @@ impl Curve for G1 {
         out
     }
 
-    fn negate_if(is_asked: bool, point: &blst_p1_affine) -> blst_p1_affine {
+    fn negate_if(should_negate: bool, point: &blst_p1_affine) -> blst_p1_affine {
         let mut out = *point;
-        // SAFETY: reads and writes one field element each, of different points.
-        unsafe { blst_fp_cneg(&mut out.y, &point.y, is_asked) };
+        // SAFETY: blst reads the y-coordinate of `point`, and writes the y-coordinate of `out`.
+        unsafe { blst_fp_cneg(&mut out.y, &point.y, should_negate) };
         out
     }
 
@@ -89,7 +90,7 @@ impl Curve for G1 {
     }
 
     fn to_affine(points: &[blst_p1]) -> Vec<blst_p1_affine> {
-        // blst reads the first point whatever their number.
+        // blst reads the first point even if the slice is empty, so handle that case here.
         if points.is_empty() { Vec::new() } else { p1_affines::from(points).as_slice().to_vec() }
     }
 
@@ -134,10 +135,10 @@ impl Curve for G2 {
         out
     }
 
-    fn negate_if(is_asked: bool, point: &blst_p2_affine) -> blst_p2_affine {
+    fn negate_if(should_negate: bool, point: &blst_p2_affine) -> blst_p2_affine {
         let mut out = *point;
-        // SAFETY: reads and writes one field element each, of different points.
-        unsafe { blst_fp2_cneg(&mut out.y, &point.y, is_asked) };
+        // SAFETY: blst reads the y-coordinate of `point`, and writes the y-coordinate of `out`.
+        unsafe { blst_fp2_cneg(&mut out.y, &point.y, should_negate) };
         out
     }
 
@@ -175,40 +176,47 @@ impl Curve for G2 {
     }
 
     fn divide(point: &blst_p2, divisor: u64) -> blst_p2 {
-        if divisor == 3 { third(point) } else { G2::multiply(point, &Scalar::from_u64(divisor).invert()) }
+        if divisor == 3 {
+            divide_by_three(point)
+        } else {
+            G2::multiply(point, &Scalar::from_u64(divisor).invert())
+        }
     }
 }
 
-/// A third of a point of the subgroup, for a third of the time of a multiplication. It is the only division in a cluster of four.
+/// Divides a point of the subgroup by 3, three times as fast as a general multiplication. A cluster of four needs no other division.
 ///
-/// The curve's parameter is x = −z, and ψ multiplies by it. The group's order is (x − 1)·(x³ + x²) + 1, so one over z + 1 is x³ + x².
-/// And z + 1 is a multiple of 3.
-fn third(point: &blst_p2) -> blst_p2 {
+/// The curve parameter is x = −z, and the endomorphism ψ multiplies a point by x. The group order is (x − 1)·(x³ + x²) + 1, so 1/(z + 1) =
+/// x³ + x². Therefore P/3 = (ψ³ + ψ²)(M), where M = ((z + 1)/3)·P.
+fn divide_by_three(point: &blst_p2) -> blst_p2 {
     let multiple = times_third_of_z_plus_one(point);
     psi(&psi(&sum(&psi(&multiple), &multiple)))
 }
 
-/// The factor repeats the byte 0x55, so it takes eleven additions.
+/// Multiplies a point by (z + 1)/3 with an addition chain. The chain needs only eleven additions, because the factor repeats the byte 0x55.
 fn times_third_of_z_plus_one(point: &blst_p2) -> blst_p2 {
     const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
     let shifted = |point: &blst_p2, bits: u32| (0..bits).fold(*point, |point, _| G2::double(&point));
+    // Each variable is named for its multiple of the point in hexadecimal: `x05` is 0x05·point.
     let x05 = sum(&shifted(point, 2), point);
     let x0a = shifted(&x05, 1);
     let x14 = shifted(&x0a, 1);
     let x28 = shifted(&x14, 1);
     let x46 = sum(&sum(&x28, &x14), &x0a);
     let x55 = sum(&shifted(&x28, 1), &x05);
-    // 0xaa is 0x55 one bit higher.
+    // Append 0x55 six times. The shift by 7 makes the last two bytes 0xaa after the final doubling, and adding `point` gives 0xab.
     let half = [16, 8, 8, 8, 7, 8].into_iter().fold(x46, |high, bits| sum(&shifted(&high, bits), &x55));
     sum(&shifted(&half, 1), point)
 }
 
-/// The endomorphism ψ (Galbraith and Scott, 2008): the conjugates of the coordinates, each times a constant.
+/// Applies the endomorphism ψ (Galbraith and Scott, 2008), which conjugates the coordinates and multiplies x and y by constants.
 fn psi(point: &blst_p2) -> blst_p2 {
     static CONSTANTS: LazyLock<[blst_fp2; 2]> = LazyLock::new(|| {
-        let any = hash_to_g2(b"any point", b"psi");
-        let points = G2::to_affine(&[any, G2::multiply(&any, &Scalar::from_u64(Z))]);
-        let (point, image) = (points[0], G2::negate(&points[1]));
+        // Derive the two constants from a sample point P and its known image ψ(P) = −z·P.
+        let sample = hash_to_g2(b"any point", b"psi");
+        let points = G2::to_affine(&[sample, G2::multiply(&sample, &Scalar::from_u64(Z))]);
+        let point = points[0];
+        let image = G2::negate(&points[1]);
         [(image.x, point.x), (image.y, point.y)]
             .map(|(to, from)| field::multiply(&to, &field::invert(&field::conjugate(&from))))
     });
@@ -220,7 +228,7 @@ fn assign_fp_if(choice: Choice, to: &mut blst_fp, value: &blst_fp) {
     to.l.iter_mut().zip(&value.l).for_each(|(to, limb)| to.conditional_assign(limb, choice));
 }
 
-/// The sum of two points of the curve of signatures; complete.
+/// Adds two points of G2. The formula is complete, so it also handles equal points and the identity.
 pub(crate) fn sum(left: &blst_p2, right: &blst_p2) -> blst_p2 {
     let mut out = blst_p2::default();
     // SAFETY: reads two points, writes a third.
@@ -228,17 +236,17 @@ pub(crate) fn sum(left: &blst_p2, right: &blst_p2) -> blst_p2 {
     out
 }
 
-/// The point every public key is a multiple of.
+/// Returns the generator of G1.
 pub(crate) fn generator() -> blst_p1_affine {
     // SAFETY: blst returns the address of a constant that lives as long as the program.
     unsafe { *blst_p1_affine_generator() }
 }
 
-/// The message as a point of G2 (RFC 9380, `hash_to_curve`) under that domain separation tag.
+/// Hashes a message to a point of G2 (RFC 9380, `hash_to_curve`) with the domain separation tag `tag`.
 pub(crate) fn hash_to_g2(message: &[u8], tag: &[u8]) -> blst_p2 {
     let mut point = blst_p2::default();
-    // SAFETY: reads `len` bytes of each slice; no augmentation, so a null pointer of length 0; writes one
-    // point.
+    // SAFETY: each pointer comes with the length of its slice. The augmentation is a null pointer of length 0, which blst allows. blst
+    // writes one point.
     unsafe {
         blst_hash_to_g2(
             &mut point,

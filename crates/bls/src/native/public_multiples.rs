@@ -1,7 +1,7 @@
-//! Sums of multiples of points for public factors. The time depends on the factors, so this is never used for secrets.
+//! Multi-scalar multiplication for public factors. The running time depends on the factors, so this module must never get secrets.
 //!
-//! A factor is written with odd digits, most places being zero, and the odd multiples of many points are prepared together.
-//! That saves half the time of [`Curve::multiply_each`] where a sum has few terms.
+//! Each factor is written in windowed non-adjacent form (wNAF), and the odd multiples of many points are precomputed together. For sums
+//! with few terms, this takes half the time of [`Curve::multiply_each`].
 
 use std::sync::LazyLock;
 
@@ -10,36 +10,40 @@ use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1, blst_p1_affine, blst_
 use super::Scalar;
 use super::points::{Curve, G1, Z, generator};
 
-/// Bits of a factor, and a carry.
+/// The number of digits of a factor: 128 for its bits, and one for a carry.
 const PLACES: usize = 129;
-/// Sums whose points are prepared together: their multiples fit into a processor's cache.
+/// How many sums have their tables precomputed together. The limit keeps the tables within the processor's cache.
 const AT_ONCE: usize = 32;
 
-/// What a point is multiplied by at each place, from the lowest up: zero, or odd and below 2^(width−1) in amount. At least
-/// `width − 1` zeros follow each digit.
+/// A factor in windowed non-adjacent form (wNAF), with the lowest digit first.
+///
+/// Each digit is zero, or odd with an absolute value below 2^(width−1). At least `width − 1` zeros follow each non-zero digit.
 type Digits = [i8; PLACES];
 
-/// The sums of points, each times its factor, for factors of some 64 bits.
-pub(crate) fn sums<C: Curve>(all: &[Vec<(C::Affine, u128)>]) -> Vec<C::Projective> {
+/// Computes Σ factorᵢ·pointᵢ for each list of terms. The window width is tuned for factors of about 64 bits.
+pub(crate) fn sums<C: Curve>(term_lists: &[Vec<(C::Affine, u128)>]) -> Vec<C::Projective> {
     const WIDTH: usize = 4;
-    let sums = all.chunks(AT_ONCE).flat_map(|all| {
-        let points: Vec<_> = all.iter().flatten().map(|(point, _)| *point).collect();
-        let odd = odd_multiples::<C>(&points, WIDTH);
-        let mut odd = odd.chunks_exact(1 << (WIDTH - 2));
-        let sum = |terms: &Vec<(C::Affine, u128)>| {
-            let digits = terms.iter().map(|(_, factor)| digits(*factor, WIDTH));
-            // The digits first: where they end, nothing more is taken of the multiples, which go on with the next sum.
-            add_up::<C>(&digits.zip(odd.by_ref()).map(|(digits, odd)| (odd, digits)).collect::<Vec<_>>())
-        };
-        all.iter().map(sum).collect::<Vec<_>>()
-    });
-    sums.collect()
+    let mut sums = Vec::with_capacity(term_lists.len());
+    for chunk in term_lists.chunks(AT_ONCE) {
+        let points: Vec<_> = chunk.iter().flatten().map(|(point, _)| *point).collect();
+        let multiples = odd_multiples::<C>(&points, WIDTH);
+        // There is one table of odd multiples for each point, in the order of `points`.
+        let mut tables = multiples.chunks_exact(1 << (WIDTH - 2));
+        for terms in chunk {
+            let mut prepared = Vec::with_capacity(terms.len());
+            for ((_, factor), table) in terms.iter().zip(tables.by_ref()) {
+                prepared.push((table, digits(*factor, WIDTH)));
+            }
+            sums.push(add_up::<C>(&prepared));
+        }
+    }
+    sums
 }
 
-/// The sum `factor·point + of_generator·G` with the generator G, for factors of any length. The point is in the subgroup.
+/// The sum `factor·point + of_generator·G`, where G is the generator. The factors have full length, and the point must be in the subgroup.
 ///
-/// With z for the amount of the curve's parameter, a factor is `low + high·z²`, both of half as many bits; and `z²·P`
-/// costs next to nothing, for it is `(β·x, −y)` with `β³ = 1` (Gallant, Lambert and Vanstone, 2001).
+/// The sum is computed with the GLV method (Gallant, Lambert and Vanstone, 2001). Each factor is split into `low + high·z²`, where z is the
+/// absolute value of the curve parameter. Both halves have 128 bits, and `z²·P` is almost free: it equals `(β·x, −y)` with `β³ = 1`.
 pub(crate) struct LongSum {
     pub(crate) point: blst_p1_affine,
     pub(crate) factor: Scalar,
@@ -47,31 +51,38 @@ pub(crate) struct LongSum {
 }
 
 impl LongSum {
-    /// The values of many sums; that of the identity is the default.
+    /// Evaluates many sums. A sum that equals the identity yields the default affine point.
     pub(crate) fn values(sums: &[LongSum]) -> Vec<blst_p1_affine> {
         const WIDTH: usize = 5;
-        /// Wider digits are fewer, and take more to prepare: here that is done once.
+        /// The generator gets a wider window, which needs fewer additions but a larger table. That table is built only once.
         const GENERATOR_WIDTH: usize = 8;
         static GENERATOR: LazyLock<[Vec<blst_p1_affine>; 2]> =
             LazyLock::new(|| with_z_squared(odd_multiples::<G1>(&[generator()], GENERATOR_WIDTH)));
-        let values = sums.chunks(AT_ONCE).flat_map(|sums| {
-            let points: Vec<_> = sums.iter().map(|sum| sum.point).collect();
-            let [odd, odd_z] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
-            let odd = odd.chunks_exact(1 << (WIDTH - 2)).zip(odd_z.chunks_exact(1 << (WIDTH - 2)));
-            let value = |(sum, (odd, odd_z)): (&LongSum, (&[_], &[_]))| {
+        const TABLE_LENGTH: usize = 1 << (WIDTH - 2);
+        let mut values = Vec::with_capacity(sums.len());
+        for chunk in sums.chunks(AT_ONCE) {
+            let points: Vec<_> = chunk.iter().map(|sum| sum.point).collect();
+            // The low half of a factor multiplies P, and the high half multiplies z²·P. Each has its own table.
+            let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
+            let tables = low_tables.chunks_exact(TABLE_LENGTH).zip(high_tables.chunks_exact(TABLE_LENGTH));
+            let [generator_low_table, generator_high_table] = &*GENERATOR;
+            for (sum, (low_table, high_table)) in chunk.iter().zip(tables) {
                 let [low, high] = halves(&sum.factor.to_blst()).map(|half| digits(half, WIDTH));
-                let [low_g, high_g] =
+                let [generator_low, generator_high] =
                     halves(&sum.of_generator.to_blst()).map(|half| digits(half, GENERATOR_WIDTH));
-                let [odd_g, odd_zg] = &*GENERATOR;
-                add_up::<G1>(&[(odd, low), (odd_z, high), (odd_g, low_g), (odd_zg, high_g)])
-            };
-            sums.iter().zip(odd).map(value).collect::<Vec<_>>()
-        });
-        G1::to_affine(&values.collect::<Vec<_>>())
+                values.push(add_up::<G1>(&[
+                    (low_table, low),
+                    (high_table, high),
+                    (generator_low_table, generator_low),
+                    (generator_high_table, generator_high),
+                ]));
+            }
+        }
+        G1::to_affine(&values)
     }
 }
 
-/// P, 3·P, 5·P and so on, as many as digits of that width need, for one point after the other.
+/// Returns the odd multiples P, 3·P, 5·P, … of each point, concatenated. Each point gets 2^(width−2) multiples.
 fn odd_multiples<C: Curve>(points: &[C::Affine], width: usize) -> Vec<C::Affine> {
     let projective = |point| C::add(&C::Projective::default(), point);
     let twice: Vec<_> = points.iter().map(|point| C::double(&projective(point))).collect();
@@ -87,16 +98,16 @@ fn odd_multiples<C: Curve>(points: &[C::Affine], width: usize) -> Vec<C::Affine>
     C::to_affine(&multiples)
 }
 
-/// Each point's odd multiples as often as its digits say.
+/// Computes Σ factorᵢ·pointᵢ by double-and-add. Each term holds a point's table of odd multiples, and its factor's wNAF digits.
 fn add_up<C: Curve>(terms: &[(&[C::Affine], Digits)]) -> C::Projective {
     let is_used = |place: &usize| terms.iter().any(|(_, digits)| digits[*place] != 0);
     let places = (0..PLACES).rev().find(is_used).map_or(0, |highest| highest + 1);
     (0..places).rev().fold(C::Projective::default(), |sum, place| {
         let mut sum = C::double(&sum);
-        for (odd, digits) in terms {
+        for (table, digits) in terms {
             let digit = digits[place];
             if digit != 0 {
-                let multiple = &odd[usize::from(digit.unsigned_abs()) / 2];
+                let multiple = &table[usize::from(digit.unsigned_abs()) / 2];
                 sum = C::add(&sum, &C::negate_if(digit < 0, multiple));
             }
         }
@@ -104,6 +115,7 @@ fn add_up<C: Curve>(terms: &[(&[C::Affine], Digits)]) -> C::Projective {
     })
 }
 
+/// Converts a factor to windowed non-adjacent form (wNAF) with the given window width.
 fn digits(mut factor: u128, width: usize) -> Digits {
     let mut digits = [0; PLACES];
     let mut place = 0;
@@ -111,6 +123,7 @@ fn digits(mut factor: u128, width: usize) -> Digits {
         let zeros = factor.trailing_zeros() as usize;
         place += zeros;
         factor >>= zeros;
+        // Take the lowest `width` bits. If their top bit is set, use a negative digit and carry one into the remaining bits.
         let low = (factor & ((1 << width) - 1)) as i16;
         let carry = low >> (width - 1);
         digits[place] = (low - (carry << width)) as i8;
@@ -120,24 +133,29 @@ fn digits(mut factor: u128, width: usize) -> Digits {
     digits
 }
 
-/// The remainder and the quotient of a division by z².
+/// Splits a factor into `[low, high]`, such that factor = low + high·z².
 fn halves(factor: &blst_scalar) -> [u128; 2] {
     let mut limbs: [u64; 4] = std::array::from_fn(|limb| {
         u64::from_le_bytes(factor.b[8 * limb..][..8].try_into().expect("eight bytes"))
     });
-    let mut divide = || {
+    // Divides `limbs` by z in place, and returns the remainder.
+    let mut divide_by_z = || {
         limbs.iter_mut().rev().fold(0, |remainder, limb| {
             let dividend = u128::from(remainder) << 64 | u128::from(*limb);
             *limb = (dividend / u128::from(Z)) as u64;
             (dividend % u128::from(Z)) as u64
         })
     };
-    let low = u128::from(divide()) + u128::from(divide()) * u128::from(Z);
-    [low, u128::from(limbs[1]) << 64 | u128::from(limbs[0])]
+    let first_remainder = u128::from(divide_by_z());
+    let second_remainder = u128::from(divide_by_z());
+    let low = first_remainder + second_remainder * u128::from(Z);
+    let high = u128::from(limbs[1]) << 64 | u128::from(limbs[0]);
+    [low, high]
 }
 
-/// The points, and z² times each.
+/// Returns the given points, and a second list with each point multiplied by z².
 fn with_z_squared(points: Vec<blst_p1_affine>) -> [Vec<blst_p1_affine>; 2] {
+    // Multiplying by z² maps (x, y) to (β·x, −y). So β is the x-coordinate of z²·G divided by the x-coordinate of G.
     static BETA: LazyLock<blst_fp> = LazyLock::new(|| {
         let z = Scalar::from_u64(Z);
         let point = G1::multiply(&G1::add(&blst_p1::default(), &generator()), &z.multiply(&z));
