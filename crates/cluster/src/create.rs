@@ -18,32 +18,32 @@ pub use define::{DefinitionOptions, new_definition};
 pub use options::{DEFAULT_GAS_LIMIT, Endpoint, Options, Secrets};
 pub use timestamp::utc_time;
 
-/// A cryptographically secure random source. It fills its whole argument.
+/// A cryptographically secure source of randomness, which fills the whole buffer that it is given.
 pub type Randomness<'a> = &'a mut dyn FnMut(&mut [u8]);
 
-/// A new cluster. All of it is secret except the lock and the deposits.
+/// A newly created cluster. The nodes' keys and shares are secret, but the lock with its deposits is public.
 #[derive(Debug)]
 pub struct NewCluster {
     /// The lock, verified.
     pub lock: Lock,
     /// The nodes, in operators' order.
     pub nodes: Vec<NewNode>,
-    /// The chain on which it validates.
+    /// The chain on which the cluster validates.
     pub network: Network,
 }
 
-/// The keys and the record of one node.
+/// The keys and the ENR of one new node.
 #[derive(Debug)]
 pub struct NewNode {
-    /// The node key.
+    /// The node's identity key.
     pub key: NodeKey,
-    /// The node record, as in the lock.
+    /// The node's ENR, as the lock lists it.
     pub enr: Enr,
     /// The node's share of each validator key, in the lock's order.
     pub shares: Vec<SecretKey>,
 }
 
-/// Makes a cluster of version v1.10: keys, records, deposits, registrations and a lock signed by all of them.
+/// Creates a cluster of version v1.10: keys, ENRs, deposits, registrations, and a lock that every share and every node has signed.
 ///
 /// Verifies the lock before it returns.
 ///
@@ -60,23 +60,21 @@ pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -
         .map(|node| OperatorEntry { enr: node.enr.to_string(), ..OperatorEntry::default() })
         .collect();
     let definition = define(options, secrets.len(), operators, randomness)?.with_hashes()?;
-    let validators = secrets
-        .iter()
-        .enumerate()
-        .map(|(position, secret)| {
-            let shares = distribute_shares(secret, threshold, &mut nodes, randomness)?;
-            // Relays already have a registration of an existing key and ignore an older one. They refuse one from before the genesis.
-            let registered_at =
-                options.network.genesis_time.max(if with_deposits { 0 } else { options.timestamp });
-            validator(
-                &definition,
-                &options.network,
-                (position, secret),
-                shares,
-                (with_deposits, registered_at),
-            )
-        })
-        .collect::<Result<Vec<_>, Error>>()?;
+    // Relays already have a registration for an existing key, and would ignore an older timestamp. Relays also refuse a timestamp from
+    // before genesis.
+    let genesis_time = options.network.genesis_time;
+    let registered_at = if with_deposits { genesis_time } else { genesis_time.max(options.timestamp) };
+    let mut validators = Vec::new();
+    for (position, secret) in secrets.iter().enumerate() {
+        let shares = distribute_shares(secret, threshold, &mut nodes, randomness)?;
+        validators.push(validator_entry(
+            &definition,
+            &options.network,
+            (position, secret),
+            shares,
+            (with_deposits, registered_at),
+        )?);
+    }
     let lock = sign_lock(definition, validators, &nodes)?;
     let mut seed = [0; 32];
     randomness(&mut seed);
@@ -84,18 +82,20 @@ pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -
     Ok(NewCluster { lock, nodes, network: options.network.clone() })
 }
 
+/// Generates each node's identity key and ENR. The nodes have no shares yet.
 fn make_nodes(options: &Options, randomness: Randomness<'_>) -> Result<Vec<NewNode>, Error> {
     (0..usize::from(options.nodes))
         .map(|position| {
             let key = NodeKey::generate(randomness)?;
             let endpoint = options.endpoints.get(position);
-            let enr = Enr::new(&key, endpoint.map(|at| at.ip), endpoint.map(|at| at.tcp));
+            let enr =
+                Enr::new(&key, endpoint.map(|endpoint| endpoint.ip), endpoint.map(|endpoint| endpoint.tcp));
             Ok(NewNode { key, enr, shares: Vec::new() })
         })
         .collect()
 }
 
-/// Splits a secret key and gives each node its share.
+/// Splits a secret key, and gives each node its share. Returns the shares' public keys.
 fn distribute_shares(
     secret: &SecretKey,
     threshold: u8,
@@ -112,8 +112,8 @@ fn distribute_shares(
     Ok(keys)
 }
 
-/// The lock's entry for a validator, with its activation messages signed by the whole key.
-fn validator(
+/// Builds a validator's entry in the lock, and signs its deposits and its builder registration with the whole key.
+fn validator_entry(
     definition: &Definition,
     network: &Network,
     (position, secret): (usize, &SecretKey),
@@ -123,8 +123,12 @@ fn validator(
     let key = GroupKey(PublicKeyBytes(secret.public_key().to_bytes()));
     let messages = definition.activation_messages(position, key, network)?;
     let sign = |root: Root| SignatureBytes(secret.sign(root.as_bytes()).to_bytes());
-    let deposits = messages.deposits.iter().filter(|_| with_deposits);
-    let deposits = deposits.map(|message| message.sign(sign(network.deposit_root(message)))).collect();
+    let mut deposits = Vec::new();
+    if with_deposits {
+        for message in &messages.deposits {
+            deposits.push(message.sign(sign(network.deposit_root(message))));
+        }
+    }
     let message = ValidatorRegistration { timestamp: registered_at, ..messages.registration };
     let signature = sign(network.registration_root(&message));
     let registration = SignedValidatorRegistration { message, signature };

@@ -1,4 +1,5 @@
-//! Cluster files: the operators and keys of a cluster, and the signatures that prove them.
+//! The files that define a distributed validator cluster: its operators, its validators' public keys, and the signatures that authenticate
+//! them.
 //!
 //! ```text
 //!   operators' wallets        nodes' keys          validators' keys
@@ -14,9 +15,9 @@
 //! **Never here:** disk, clock, randomness, threads (they enter as arguments), keystores and their passwords (`custody`),
 //! sockets (`net`), BLS itself (`bls`).
 //!
-//! **Terms.** The *group key* is a validator's key on the chain; a *share key* is one node's part of it. Each
-//! *operator* runs one *node*. The operator's position in the definition is the node's peer number, and plus one its
-//! share number. The *lock hash* identifies the cluster.
+//! **Terms.** The *group key* is a validator's public key on the chain, and a *share key* is the public key of one node's share. Each
+//! *operator* runs one *node*. An operator's position in the definition is its node's peer number, and that position plus one is its share
+//! number. The *lock hash* identifies the cluster.
 //!
 //! **Read next:** [`Lock::verify`], then [`create`](mod@create), then [`hash`].
 

@@ -15,17 +15,17 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Keystores in one request. The client decrypts all of them before it answers.
+/// The number of keystores per request. It is small because the validator client decrypts every keystore before it answers.
 const BATCH: usize = 4;
-/// Longest answer that is read. A client lists all its keys, which may be thousands.
+/// The size limit of a response. The limit is large because a validator client may list thousands of keys.
 const MAX_BYTES: usize = 32 << 20;
 
 /// A validator client that accepts keystores.
 #[derive(Clone)]
 pub struct KeyManager {
-    /// The address of its keymanager API.
+    /// The URL of the client's keymanager API.
     pub address: Url,
-    /// Its bearer token. Web3Signer asks for none.
+    /// The bearer token for the API. Web3Signer needs no token.
     pub token: Option<Zeroizing<String>>,
 }
 
@@ -64,57 +64,71 @@ impl KeyManager {
         self.address.scheme() == "http" && !self.is_local()
     }
 
-    /// The keys that the client has. One whose list cannot be read has none, which only costs an import of duplicates.
+    /// Returns the public keys that the validator client has. An unparsable response counts as an empty list, which at worst causes a
+    /// duplicate import.
     ///
     /// # Errors
-    /// It does not answer, or refuses the token.
+    /// The validator client does not answer, or refuses the token.
     pub async fn keys(&self) -> Result<BTreeSet<PublicKeyBytes>, Error> {
         let answer = web::get_as(self.token(), &self.keystores_url()?, MAX_BYTES).await;
-        let list = serde_json::from_slice::<Answer<Listed>>(&answer.map_err(|why| self.error(why))?);
+        let body = answer.map_err(|why| self.error(why))?;
+        let list = serde_json::from_slice::<Answer<Listed>>(&body);
         let listed = list.ok().and_then(|list| list.data).unwrap_or_default();
         Ok(listed.into_iter().filter_map(|key| key.validating_pubkey?.parse().ok()).collect())
     }
 
-    /// Imports the wanted keys from a directory of keystores, and returns how many it has found. The client stores the passwords that it
-    /// gets, so each key is sent under a random one, and never under the passphrase.
+    /// Imports the wanted keys from a directory of keystores, and returns the number of keys.
+    ///
+    /// Each key is re-encrypted under a random password, because the validator client stores the passwords that it receives. The node's
+    /// passphrase is never sent.
     ///
     /// # Errors
-    /// A file cannot be read, or the client does not answer or refuses a keystore. It keeps the keystores that it
-    /// accepted before. A keystore that it already has is no error.
+    /// A file cannot be read, or the client does not answer or refuses a keystore. Keystores that were imported before the error stay
+    /// imported. A duplicate keystore is not an error.
     pub async fn import(
         &self,
         (directory, passphrase): (&Path, Option<&Passphrase>),
         is_wanted: impl Fn(&PublicKeyBytes) -> bool + Send + 'static,
     ) -> Result<usize, Error> {
-        let (directory, passphrase) = (directory.to_owned(), passphrase.cloned());
-        // A running node has duties meanwhile. At its switch it would wait for a thread of the runtime's pool.
+        let directory = directory.to_owned();
+        let passphrase = passphrase.cloned();
+        // Encrypt on a separate thread, so that a running node can go on with its duties. The runtime's blocking pool is avoided, because
+        // the node would have to wait for that pool when it switches to a new lock.
         let (sender, encrypted) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
-            drop(sender.send(under_random_passwords(&directory, passphrase.as_ref(), is_wanted)))
+            let result = encrypt_with_random_passwords(&directory, passphrase.as_ref(), is_wanted);
+            let _ = sender.send(result);
         });
         let (keystores, passwords) = encrypted.await.expect("encrypting does not panic")?;
         for (keystores, passwords) in keystores.chunks(BATCH).zip(passwords.chunks(BATCH)) {
-            let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
-            let answer = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;
-            let answer = answer.map_err(|why| self.error(why))?;
-            let answer: Answer<Verdict> = serde_json::from_slice(&answer)
-                .map_err(|why| self.error(format!("its answer cannot be read: {why}")))?;
-            let verdicts = answer.data.unwrap_or_default();
-            let refused =
-                verdicts.iter().find(|one| !matches!(&*one.status.to_lowercase(), "imported" | "duplicate"));
-            if let Some(Verdict { status, message }) = refused {
-                let (status, message) = (shown(status), shown(message));
-                return Err(self.error(format!("it answered \"{status}\" for a keystore: {message}")));
-            }
-            if verdicts.len() != keystores.len() {
-                return Err(self.error(format!(
-                    "it accepted {} of {} keystores",
-                    verdicts.len(),
-                    keystores.len()
-                )));
-            }
+            self.import_batch(keystores, passwords).await?;
         }
         Ok(keystores.len())
+    }
+
+    /// Sends one import request, and fails unless the client has imported every keystore or already had it.
+    async fn import_batch(&self, keystores: &[String], passwords: &[Passphrase]) -> Result<(), Error> {
+        let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
+        let answer = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;
+        let answer = answer.map_err(|why| self.error(why))?;
+        let answer: Answer<Verdict> = serde_json::from_slice(&answer)
+            .map_err(|why| self.error(format!("its answer cannot be read: {why}")))?;
+        let verdicts = answer.data.unwrap_or_default();
+        for verdict in &verdicts {
+            if !matches!(verdict.status.to_lowercase().as_str(), "imported" | "duplicate") {
+                let status = shown(&verdict.status);
+                let message = shown(&verdict.message);
+                return Err(self.error(format!("it answered \"{status}\" for a keystore: {message}")));
+            }
+        }
+        if verdicts.len() != keystores.len() {
+            return Err(self.error(format!(
+                "it accepted {} of {} keystores",
+                verdicts.len(),
+                keystores.len()
+            )));
+        }
+        Ok(())
     }
 
     fn token(&self) -> Option<&str> {
@@ -131,14 +145,12 @@ impl KeyManager {
     }
 
     fn keystores_url(&self) -> Result<Url, Error> {
-        let mut place = self.address.clone();
-        let path = place.path_segments_mut();
-        path.map_err(|()| self.error("it is no HTTP address".to_owned()))?.pop_if_empty().extend([
-            "eth",
-            "v1",
-            "keystores",
-        ]);
-        Ok(place)
+        let mut url = self.address.clone();
+        let mut segments =
+            url.path_segments_mut().map_err(|()| self.error("it is no HTTP address".to_owned()))?;
+        segments.pop_if_empty().extend(["eth", "v1", "keystores"]);
+        drop(segments);
+        Ok(url)
     }
 
     fn error(&self, why: String) -> Error {
@@ -146,19 +158,19 @@ impl KeyManager {
     }
 }
 
-/// The wanted keystores of a directory as JSON, each with its new password.
-fn under_random_passwords(
+/// Re-encrypts a directory's wanted keystores under random passwords. Returns the keystores as JSON, and their passwords.
+fn encrypt_with_random_passwords(
     directory: &Path,
     passphrase: Option<&Passphrase>,
     is_wanted: impl Fn(&PublicKeyBytes) -> bool,
 ) -> Result<(Vec<String>, Vec<Passphrase>), custody::Error> {
-    let (mut keystores, mut passwords) = (Vec::new(), Vec::new());
+    let mut keystores = Vec::new();
+    let mut passwords = Vec::new();
     for custody::LoadedKeystore { path, secret } in custody::load_wanted(directory, passphrase, is_wanted)? {
         let failed = |fault| custody::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
         let password = Passphrase::random().map_err(failed)?;
-        keystores.push(
-            Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?.to_json(),
-        );
+        let keystore = Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?;
+        keystores.push(keystore.to_json());
         passwords.push(password);
     }
     Ok((keystores, passwords))

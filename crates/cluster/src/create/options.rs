@@ -24,9 +24,9 @@ pub struct Options {
     pub nodes: u8,
     /// The number of shares that make a signature. The default, and the minimum, is the quorum.
     pub threshold: Option<u8>,
-    /// Fee recipients: one address for all validators, or one for each.
+    /// The fee recipients: either one address for all validators, or one address per validator.
     pub fee_recipients: Vec<Address>,
-    /// Withdrawal addresses: one for all validators, or one for each.
+    /// The withdrawal addresses: either one address for all validators, or one address per validator.
     pub withdrawals: Vec<Address>,
     /// The chain.
     pub network: Network,
@@ -40,7 +40,7 @@ pub struct Options {
     pub consensus_protocol: String,
     /// The current time in Unix seconds.
     pub timestamp: u64,
-    /// The public address of each node, for its record: one for each node, or none.
+    /// The public address to put into each node's ENR. The list has one entry per node, or is empty.
     pub endpoints: Vec<Endpoint>,
 }
 
@@ -58,13 +58,13 @@ pub struct Endpoint {
 pub enum Secrets {
     /// Generate this many new keys, and sign deposits to activate them.
     New(usize),
-    /// Use these existing keys. They have deposits already, so `create` signs none: a second deposit by mistake would
-    /// lock up funds.
+    /// Split these existing keys. `create` signs no deposits for them, because they are already funded, and an accidental second deposit
+    /// would lock up funds.
     Existing(Vec<SecretKey>),
 }
 
 impl Options {
-    /// Options for a cluster of `nodes` nodes whose validators share these addresses; defaults for the rest.
+    /// Returns the default options for a cluster of `nodes` nodes, whose validators all use the given addresses.
     pub fn new(network: Network, nodes: u8, fee_recipient: Address, withdrawal: Address) -> Options {
         Options {
             name: String::new(),
@@ -82,13 +82,17 @@ impl Options {
         }
     }
 
-    /// The number of shares that make a signature.
+    /// Returns the signing threshold. An unset or zero threshold means the quorum. Fails unless the threshold is between the quorum and the
+    /// number of nodes.
     pub(super) fn threshold(&self) -> Result<u8, Error> {
         let nodes = usize::from(self.nodes);
         let minimum = qbft::minimum_threshold(nodes);
-        let threshold = self.threshold.filter(|told| *told > 0).map_or(minimum, usize::from);
+        let threshold = match self.threshold {
+            None | Some(0) => minimum,
+            Some(requested) => usize::from(requested),
+        };
         match u8::try_from(threshold) {
-            Ok(fits) if (minimum..=nodes).contains(&threshold) => Ok(fits),
+            Ok(valid) if (minimum..=nodes).contains(&threshold) => Ok(valid),
             _ => Err(Error::Threshold { threshold: threshold as u64, nodes, minimum }),
         }
     }
@@ -97,7 +101,8 @@ impl Options {
         if self.nodes < MIN_NODES {
             return Err(Error::NodeCount(self.nodes.into()));
         }
-        let (found, nodes) = (self.endpoints.len(), usize::from(self.nodes));
+        let found = self.endpoints.len();
+        let nodes = usize::from(self.nodes);
         if found != 0 && found != nodes {
             return Err(Error::EndpointCount { found, nodes });
         }
@@ -146,13 +151,14 @@ fn refuse_duplicates(keys: Vec<SecretKey>) -> Result<Vec<SecretKey>, Error> {
     Ok(keys)
 }
 
+/// Expands `given` to one address per validator. `what` names the kind of address in errors.
 fn one_for_each(what: &'static str, given: &[Address], validators: usize) -> Result<Vec<Address>, Error> {
     if given.contains(&Address::ZERO) {
         return Err(Error::ZeroAddress { what });
     }
     match given {
-        [one] => Ok(vec![*one; validators]),
-        each if each.len() == validators => Ok(each.to_vec()),
+        [address] => Ok(vec![*address; validators]),
+        addresses if addresses.len() == validators => Ok(addresses.to_vec()),
         _ => Err(Error::NewAddressCount { what, found: given.len(), validators }),
     }
 }

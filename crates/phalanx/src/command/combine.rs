@@ -24,9 +24,9 @@ const LEAVE_IT_OUT: &str = "Remove it, or name only the other nodes with --node-
 /// Recovers whole keys from the shares of enough nodes.
 pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     directory::require_free(&arguments.output_dir)?;
-    let nodes = nodes(arguments)?;
+    let nodes = node_directories(arguments)?;
     let lock = common_lock(&nodes)?;
-    warn(&lock);
+    warn_of_risks(&lock);
     if !arguments.yes {
         terminal::confirm("Put the keys together?", "combine")?;
     }
@@ -37,15 +37,15 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     }
     let known = history::of_nodes(&lock, &nodes)?;
     let files: Vec<Artefact> = known.history.iter().map(history_file).collect();
-    // Until here nothing is on disk, and the first signal simply ends the program.
+    // Handle signals only from here on. Before this point nothing is on disk, so a signal can simply end the program.
     let is_stopped = signals::stop_flag()?;
     directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
     print_result(&arguments.output_dir, keys.len(), &known)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// The node directories: as given, or each one with a cluster lock in the cluster's directory.
-fn nodes(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
+/// Returns the directories given with `--node-dir`, or else all subdirectories of `--cluster-dir` that contain a cluster lock.
+fn node_directories(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
     if !arguments.node_dir.is_empty() {
         return Ok(arguments.node_dir.clone());
     }
@@ -88,7 +88,7 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
     Ok(lock)
 }
 
-fn warn(lock: &Lock) {
+fn warn_of_risks(lock: &Lock) {
     let count = cluster::words::count(lock.validators.len(), "validator");
     eprintln!(
         "WARNING: this ends the protection of the cluster. The whole keys of {count} will be in one \
@@ -98,6 +98,7 @@ fn warn(lock: &Lock) {
     );
 }
 
+/// Collects the shares from the nodes' keystores, and reconstructs each validator's key, in the lock's order.
 fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyhow::Result<Vec<SecretKey>> {
     let mut gathered: BTreeMap<GroupKey, Shares> = BTreeMap::new();
     for node in nodes {
@@ -112,28 +113,30 @@ fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyh
             gathered.entry(share.validator).or_default().insert(share.index, share.secret);
         }
     }
-    let of = |validator: &Validator| gathered.remove(&validator.group_key).unwrap_or_default();
-    let shares: Vec<Shares> = lock.validators.iter().map(of).collect();
+    let take_shares = |validator: &Validator| gathered.remove(&validator.group_key).unwrap_or_default();
+    let shares: Vec<Shares> = lock.validators.iter().map(take_shares).collect();
     lock.validators
         .iter()
         .zip(shares)
-        .map(|(validator, shares)| recover_one(lock, validator, shares))
+        .map(|(validator, shares)| recover_key(lock, validator, shares))
         .collect()
 }
 
-fn recover_one(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Result<SecretKey> {
-    let (key, threshold) = (validator.group_key, usize::try_from(lock.definition.threshold)?);
+/// Reconstructs one validator's key from a threshold of its shares, and checks the result against the lock.
+fn recover_key(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Result<SecretKey> {
+    let key = validator.group_key;
+    let threshold = usize::try_from(lock.definition.threshold)?;
     if shares.len() < threshold {
-        let have: Vec<String> = shares.keys().map(ToString::to_string).collect();
+        let share_numbers: Vec<String> = shares.keys().map(ToString::to_string).collect();
         bail!(
             "validator {key}: {threshold} shares are needed for its key, but only {} are here ({}). Add the \
              directories of other nodes",
-            have.len(),
-            if have.is_empty() { "none".to_owned() } else { have.join(", ") }
+            share_numbers.len(),
+            if share_numbers.is_empty() { "none".to_owned() } else { share_numbers.join(", ") }
         );
     }
-    let enough: Vec<_> = shares.into_iter().take(threshold).collect();
-    let secret = bls::recover(&enough).with_context(|| format!("validator {key}"))?;
+    let quorum: Vec<_> = shares.into_iter().take(threshold).collect();
+    let secret = bls::recover(&quorum).with_context(|| format!("validator {key}"))?;
     if secret.public_key().to_bytes() != key.0.0 {
         bail!("validator {key}: its shares belong to another key. Do not use the files of this cluster");
     }

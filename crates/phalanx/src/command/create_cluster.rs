@@ -23,7 +23,7 @@ use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
 use crate::{passphrase, signals, terminal};
 
-/// Makes all files of a cluster.
+/// Creates the files of all nodes of a new cluster.
 pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     let network = network(&arguments.network, &arguments.testnet)?;
     arguments.testnet.require_genesis()?;
@@ -31,19 +31,17 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
     }
     directory::require_free(&arguments.cluster_dir)?;
-    let (secrets, keystores) = secrets(&arguments)?;
+    let (secrets, keystores) = validator_secrets(&arguments)?;
     let passphrase = arguments.keystores.passphrase()?;
     let options = options(&arguments, network)?;
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
-    terminal::warn(burn::check(
-        cluster.lock.definition.fork_version,
-        burn::of_cluster(&cluster.lock.definition),
-    )?);
-    let history = history(&arguments, &cluster)?;
+    let definition = &cluster.lock.definition;
+    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(definition))?);
+    let history = initial_history(&arguments, &cluster)?;
 
     let stopped = signals::stop_flag()?;
-    let bar = ProgressBar::new(cluster.nodes.len() as u64).with_style(style());
+    let bar = ProgressBar::new(cluster.nodes.len() as u64).with_style(progress_style());
     bar.tick();
     directory::write_cluster(
         &arguments.cluster_dir,
@@ -68,11 +66,11 @@ pub(crate) fn randomness() -> impl FnMut(&mut [u8]) {
     |bytes: &mut [u8]| getrandom::fill(bytes).expect("the operating system has randomness")
 }
 
-fn style() -> ProgressStyle {
+fn progress_style() -> ProgressStyle {
     ProgressStyle::with_template("writing nodes {bar:40} {pos}/{len}").unwrap_or(ProgressStyle::default_bar())
 }
 
-/// The network with this name, or the one that the other flags describe.
+/// Returns the custom testnet if the flags describe one, and otherwise the built-in network called `name`.
 pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> {
     let network = testnet.network().or_else(|| Network::from_name(name)).with_context(|| {
         let known = cluster::network::KNOWN.into_iter().filter(|network| network.can_be_run());
@@ -85,7 +83,7 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
     require_runnable(network)
 }
 
-/// Refuses a network on which Phalanx cannot run validators, before the deposits are paid.
+/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work.
 pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     if !network.can_be_run() {
         bail!("Phalanx cannot run validators on {} yet: its blocks have other sizes", network.name);
@@ -93,8 +91,8 @@ pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     Ok(network)
 }
 
-/// The validators' keys and, if they are split, their files.
-fn secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)> {
+/// Returns the validators' secret keys. When existing keys are split, also returns the paths of their keystores.
+fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)> {
     refuse_lone_flags(arguments)?;
     if !arguments.split_existing_keys {
         return Ok((Secrets::New(arguments.num_validators.unwrap_or(1)), Vec::new()));
@@ -120,7 +118,7 @@ fn secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)>
     Ok((Secrets::Existing(keys), files))
 }
 
-/// Refuses flags that have no effect without another one.
+/// Refuses flags that would have no effect, given whether `--split-existing-keys` is set.
 fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     let splits = arguments.split_existing_keys;
     for (flag, is_given) in [
@@ -158,15 +156,17 @@ fn options(arguments: &CreateCluster, network: Network) -> anyhow::Result<Option
     })
 }
 
-/// Now, in Unix seconds.
+/// Returns the current time in Unix seconds.
 pub(super) fn now() -> anyhow::Result<u64> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")?;
     Ok(now.as_secs())
 }
 
-/// The validators' signing history: as given for existing keys, empty for new ones. Every node can begin with it,
-/// because the operator has stopped the client with the whole keys.
-fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<Interchange> {
+/// Returns the signing history with which every new node starts. For existing keys, the history comes from `--signing-history`. For new
+/// keys, the history is empty.
+///
+/// An imported history is complete, because the operator must have stopped the client that had the whole keys.
+fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<Interchange> {
     let files = &arguments.signing_history;
     if files.is_empty() {
         return Ok(directory::empty_history());
@@ -177,10 +177,11 @@ fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
         );
     }
-    let network = &mut history.metadata.genesis_validators_root;
-    let expected = cluster.network.genesis_validators_root().unwrap_or(*network);
-    if network.is_zero() {
-        *network = expected;
+    // A history that names no network gets the cluster's genesis validators root.
+    let history_root = history.metadata.genesis_validators_root;
+    let expected = cluster.network.genesis_validators_root().unwrap_or(history_root);
+    if history_root.is_zero() {
+        history.metadata.genesis_validators_root = expected;
     }
     let owner = Owner {
         genesis_validators_root: expected,
@@ -194,10 +195,12 @@ fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::
     histories::warn_of(&checked.conflicts);
     history.drop_empty();
     terminal::warn(split::examine_history(&history, cluster));
-    let told = history.keys();
-    let silent: Vec<_> = owner.validators.into_iter().filter(|key| !told.contains(&key.0)).collect();
-    histories::confirm_never_signed(&silent, arguments.others_never_signed)?;
-    history.add_never_signed(silent.into_iter().map(|key| key.0));
+    // A missing history could get a validator slashed, so the operator must confirm that such validators have never signed.
+    let keys_with_history = history.keys();
+    let without_history: Vec<_> =
+        owner.validators.into_iter().filter(|key| !keys_with_history.contains(&key.0)).collect();
+    histories::confirm_never_signed(&without_history, arguments.others_never_signed)?;
+    history.add_never_signed(without_history.into_iter().map(|key| key.0));
     Ok(history)
 }
 
@@ -207,7 +210,8 @@ fn print_result(
     keystores: &[PathBuf],
 ) -> anyhow::Result<()> {
     let definition = &cluster.lock.definition;
-    let (nodes, threshold) = (cluster.nodes.len(), definition.threshold);
+    let nodes = cluster.nodes.len();
+    let threshold = definition.threshold;
     let mut lines = vec![
         format!("cluster {} is in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
         format!("  {nodes} nodes, {threshold} of which make a signature"),
@@ -216,11 +220,12 @@ fn print_result(
         arguments.fee_recipient_addresses.len() == 1 && arguments.withdrawal_addresses.len() == 1;
     for (position, validator) in cluster.lock.validators.iter().enumerate() {
         lines.push(format!("  validator {}", validator.group_key));
-        let addresses = definition.addresses_of(position).filter(|_| !is_uniform);
-        lines.extend(addresses.map(|addresses| format!("    {}", paid(addresses))));
-        lines.extend(
-            keystores.get(position).map(|path| terminal::one_line(&format!("    from {}", path.display()))),
-        );
+        if !is_uniform && let Some(addresses) = definition.addresses_of(position) {
+            lines.push(format!("    {}", paid(addresses)));
+        }
+        if let Some(path) = keystores.get(position) {
+            lines.push(terminal::one_line(&format!("    from {}", path.display())));
+        }
     }
     lines.push(recipients(definition));
     let moving =

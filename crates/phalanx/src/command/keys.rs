@@ -1,4 +1,4 @@
-//! `phalanx keys`: changes how keystores are protected, and deletes former ones.
+//! `phalanx keys`: changes how keystores are protected, and deletes the keystores of former key shares.
 
 mod former;
 
@@ -14,7 +14,7 @@ use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
 use crate::settings::Settings;
 use crate::{passphrase, signals, terminal};
 
-/// Runs one of the commands.
+/// Runs a subcommand of `phalanx keys`.
 pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     match &keys {
         Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt), settings),
@@ -23,49 +23,71 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Encrypts the keystores anew: under a passphrase, or else with password files.
+/// Re-encrypts the keystores, under a passphrase if `encrypt` is given, and otherwise with a password file for each keystore.
 fn protect(
     place: &KeysPlace,
     encrypt: Option<&KeysEncrypt>,
     settings: &Settings,
 ) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
-        // The keystores that wait for the switch would keep the former passphrase.
+        // Refuse while a lock rotation is pending, because the next lock's keystores would keep the old passphrase.
         store::succession::Succession::of(&place.node.data()).require_none()?;
     }
-    let (from, file) = (&place.validator_keys_dir, place.validator_keys_password_file.as_deref());
+    let from = &place.validator_keys_dir;
     let (found, broken) = KeystoreDirectory::read(from, None)?;
-    let none =
-        || found.declared().next().is_none().then(|| custody::Error::NoKeystores { directory: from.clone() });
-    if let Some(error) = broken.into_iter().next().or_else(none) {
+    if let Some(error) = broken.into_iter().next() {
         return Err(error.into());
     }
-    place.output_dir.as_deref().map(directory::require_free).transpose()?;
-    let old = passphrase::for_keystores(from, file)?;
-    let new = encrypt
-        .map(|encrypt| new_passphrase(encrypt.new_password_file.as_deref(), old.as_ref(), &found))
-        .transpose()?;
+    if found.declared().next().is_none() {
+        return Err(custody::Error::NoKeystores { directory: from.clone() }.into());
+    }
+    if let Some(output_dir) = &place.output_dir {
+        directory::require_free(output_dir)?;
+    }
+
+    let old = passphrase::for_keystores(from, place.validator_keys_password_file.as_deref())?;
+    let new = match encrypt {
+        Some(encrypt) => Some(new_passphrase(encrypt.new_password_file.as_deref(), old.as_ref(), &found)?),
+        None => None,
+    };
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
-            // These come first, so that an interrupted command can be repeated with the same passphrases.
-            let former =
-                settings.is_own_keystores(from).then(|| former::directories(&place.node)).transpose()?;
-            for directory in former.unwrap_or_default() {
-                convert(&directory, old.as_ref(), new.as_ref()).with_context(|| {
-                    format!(
-                        "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those \
-                         first, with --validator-keys-dir {}",
-                        directory.display()
-                    )
-                })?;
-                eprintln!("The former keystores in {} have the new protection.", directory.display());
+            // Convert the former keystores first, so that an interrupted command can be repeated with the same passphrases.
+            if settings.is_own_keystores(from) {
+                convert_former_keystores(place, old.as_ref(), new.as_ref())?;
             }
             convert(from, old.as_ref(), new.as_ref())?
         }
     };
+    print_result(place, count, new.as_ref())?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Re-encrypts the keystores that the node has kept from its former locks.
+fn convert_former_keystores(
+    place: &KeysPlace,
+    old: Option<&Passphrase>,
+    new: Option<&Passphrase>,
+) -> anyhow::Result<()> {
+    for directory in former::directories(&place.node)? {
+        convert(&directory, old, new).with_context(|| {
+            format!(
+                "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those \
+                 first, with --validator-keys-dir {}",
+                directory.display()
+            )
+        })?;
+        eprintln!("The former keystores in {} have the new protection.", directory.display());
+    }
+    Ok(())
+}
+
+/// Tells the operator how the keystores are now protected, and what to do next.
+fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> anyhow::Result<()> {
+    let from = &place.validator_keys_dir;
     let to = place.output_dir.as_deref().unwrap_or(from).display();
-    let mut text = match &new {
+    let mut text = match new {
         None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
         Some(new) => format!(
             "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
@@ -81,10 +103,10 @@ fn protect(
     } else {
         text.push_str("\nIf the node runs, adapt its settings and restart it now, so that you see that its keystores open.");
     }
-    terminal::say(&text)?;
-    Ok(ExitCode::SUCCESS)
+    terminal::say(&text)
 }
 
+/// Chooses the new passphrase: from `file` if given, else the node's present passphrase where that fits, else by asking the operator.
 fn new_passphrase(
     file: Option<&Path>,
     present: Option<&Passphrase>,
@@ -92,7 +114,7 @@ fn new_passphrase(
 ) -> anyhow::Result<Passphrase> {
     match (file, present) {
         (Some(file), _) => passphrase::accept_new(Passphrase::read(file)?),
-        // The node is set up with a passphrase that its keystores do not have yet, or a script repeats that conversion.
+        // Reuse the present passphrase if some keystores still have password files, or if there is no terminal to ask on.
         (None, Some(present)) if found.own_passwords().0 > 0 || !passphrase::can_ask() => {
             passphrase::accept_new(present.clone())
         }
@@ -100,6 +122,7 @@ fn new_passphrase(
     }
 }
 
+/// Re-encrypts a directory's keystores in place, with a progress bar. Returns the number of keystores.
 fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
     let style = ProgressStyle::with_template("converting keystores {bar:40} {percent}%")
         .context("the progress bar")?;
@@ -113,15 +136,16 @@ fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>)
     Ok(converted?)
 }
 
+/// Writes re-encrypted copies of the keystores to `to`, and checks them by reading them back. Returns the number of keystores.
 fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
     let spinner = ProgressBar::new_spinner().with_message("copying keystores; each may take a second");
     spinner.enable_steady_tick(std::time::Duration::from_millis(200));
     let keys: Vec<_> =
         custody::load_directory_with(from, old)?.into_iter().map(|loaded| loaded.secret).collect();
     directory::write_new(to, &[], &keys, new, &*signals::stop_flag()?)?;
-    let again = custody::load_directory_with(to, new)?;
+    let read_back = custody::load_directory_with(to, new)?;
     spinner.finish_and_clear();
-    let is_same = again.iter().map(|loaded| &loaded.secret).eq(&keys);
+    let is_same = read_back.iter().map(|loaded| &loaded.secret).eq(&keys);
     anyhow::ensure!(
         is_same,
         "the keystores in {} were not read back as they were written: check the disk",

@@ -1,4 +1,4 @@
-//! Reads the keystores for a backup. Each one is opened, because peers delete their former key shares on the word of a backup.
+//! Reads the keystores for a backup. Each keystore is decrypted as a test, because former key shares are deleted once a backup exists.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -10,41 +10,49 @@ use zeroize::Zeroizing;
 
 use super::error::Error;
 
-/// The keystores of a directory, from whatever layout, in that of Phalanx.
+/// The keystores of a directory in any supported layout, converted to Phalanx's file names.
 #[derive(Default)]
 pub(super) struct Keystores {
     /// The keystores and their password files, by name.
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
-    /// Whether some were not opened, because their passphrase is missing or wrong.
+    /// Whether some keystores could not be tested, because their passphrase is missing or wrong.
     pub(super) are_locked: bool,
-    /// Whether some have no password file.
+    /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,
 }
 
 impl Keystores {
-    /// Reads the keystores of these shares. The directory may be missing.
+    /// Reads the keystores of the given public key shares, and checks that they decrypt. A missing directory counts as empty.
     pub(super) fn read(
         directory: Option<&Path>,
         shares: &BTreeSet<PublicKeyBytes>,
         passphrase: Option<&Passphrase>,
     ) -> Result<Keystores, Error> {
-        let mut read = Keystores { missing: shares.len(), ..Keystores::default() };
-        let Some(directory) = directory.filter(|directory| directory.exists()) else { return Ok(read) };
+        let mut result = Keystores { missing: shares.len(), ..Keystores::default() };
+        let Some(directory) = directory.filter(|directory| directory.exists()) else { return Ok(result) };
         let (mut found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        // A validator client's directory may have keys of other clusters, and whole keys.
+        // Ignore other keys: a validator client's directory may also hold shares of other clusters, or whole keys.
         found.retain(|key| shares.contains(key));
-        read.are_locked = !found.accepts_passphrase();
-        read.needs_passphrase = found.own_passwords().1 > 0;
-        // The node may run meanwhile, and keeps half of the processors.
+        result.are_locked = !found.accepts_passphrase();
+        result.needs_passphrase = found.own_passwords().1 > 0;
+        // Use only half of the processors, because the node may be running.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
-        let (opened, mut seen, mut number) = (found.opened_keys(threads), BTreeSet::new(), 0);
+        let opened = found.opened_keys(threads);
+        let mut seen = BTreeSet::new();
+        let mut number = 0;
         for ((path, declared), keystore) in found.declared().zip(found.with_passwords()) {
             let (keystore, password) = keystore?;
             let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
-            match opened.get(path) {
-                key if key.copied().or(declared).is_some_and(|key| !seen.insert(key)) => continue,
+            let decrypted_key = opened.get(path);
+            if let Some(key) = decrypted_key.copied().or(declared) {
+                let is_duplicate = !seen.insert(key);
+                if is_duplicate {
+                    continue;
+                }
+            }
+            match decrypted_key {
                 Some(key) if shares.contains(key) => {}
                 Some(_) => return unfit("holds no key share of this node. Move it out of the directory"),
                 None if password.is_some() => {
@@ -53,7 +61,8 @@ impl Keystores {
                          replaced it",
                     );
                 }
-                None if read.are_locked => {}
+                // Without the right passphrase the keystore cannot be tested, so it is backed up as it is.
+                None if result.are_locked => {}
                 None => {
                     return unfit(
                         "does not open with the passphrase of the others. Put an undamaged copy there",
@@ -61,7 +70,7 @@ impl Keystores {
                 }
             }
             let mut add = |ending, bytes: Vec<u8>| {
-                read.files.push((format!("keystore-{number}.{ending}"), bytes.into()))
+                result.files.push((format!("keystore-{number}.{ending}"), bytes.into()))
             };
             add("json", keystore.to_json().into_bytes());
             if let Some(password) = password {
@@ -69,7 +78,13 @@ impl Keystores {
             }
             number += 1;
         }
-        read.missing = shares.len().saturating_sub(number);
-        broken.into_iter().next().filter(|_| read.missing > 0).map_or(Ok(read), |error| Err(error.into()))
+        result.missing = shares.len().saturating_sub(number);
+        // An unreadable file is an error only if it may be the keystore of a missing share.
+        if result.missing > 0
+            && let Some(error) = broken.into_iter().next()
+        {
+            return Err(error.into());
+        }
+        Ok(result)
     }
 }

@@ -1,4 +1,5 @@
-//! Seals a node's key shares for its older backups, and opens them after a restore. `change::parcel` has the rules.
+//! Creates and opens *parcels*. A parcel is an encrypted backup of a node's current key shares, which the node's older backups can decrypt
+//! after a restore. `change::parcel` has the rules.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +14,16 @@ use store::recovery::{self, RecoveryKey, RecoveryKeys};
 use super::content::{Backup, format_for};
 use super::error::Error;
 
-/// What is encrypted in a parcel. It has no `Debug`, because it holds keys.
+/// The plaintext of a parcel. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
     /// The node's shares, in the lock's order.
     pub shares: NodeShares,
-    /// Where the lock's nodes are reached, by their public keys.
+    /// The network addresses of the lock's nodes, by their public keys.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
 
 impl Content {
-    /// Encrypts it for these recovery keys, and signs it.
+    /// Encrypts the content to the recovery keys `recipients`, and signs the parcel with the node's identity key.
     ///
     /// # Errors
     /// No recovery key is valid, or the cluster has too many validators.
@@ -53,25 +54,25 @@ impl Content {
     }
 }
 
-/// A restored node that looks for newer key shares.
+/// A restored node that is looking for a parcel with newer key shares.
 pub struct Recovering<'a> {
-    /// Its present lock.
+    /// The lock that the node has now, from its backup.
     pub lock: &'a Lock,
-    /// The generation of that lock.
+    /// The generation of the node's current lock.
     pub generation: Generation,
-    /// The proven end of its shares.
+    /// The last epoch in which the node's current shares may sign, if that epoch has been proven.
     pub last_epoch: Option<Epoch>,
-    /// Its public key.
+    /// The node's public identity key.
     pub node: NodePublicKey,
-    /// The secret of its backup.
+    /// The secret recovery key from the node's backup.
     pub secret: &'a RecoverySecret,
 }
 
 impl Recovering<'_> {
-    /// Checks all that can be checked without the parcel's lock, and decrypts it.
+    /// Decrypts a parcel, after the checks that do not need the parcel's lock.
     ///
     /// # Errors
-    /// [`Error::Parcel`]: it is of another node, outdated, or not sealed for this backup.
+    /// [`Error::Parcel`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
     pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
         let Label { generation, node, .. } = parcel.label();
         if node != self.node {
@@ -91,41 +92,41 @@ impl Recovering<'_> {
     /// Opens a parcel, and checks it against its lock.
     ///
     /// # Errors
-    /// As [`Recovering::decrypt`]. Or the lock is another one or is not valid, lacks a validator, or has other shares.
+    /// The errors of [`Recovering::decrypt`]. Also fails if `next` is not the parcel's lock, is invalid, or has other validators or shares.
     pub fn open(&self, parcel: &Parcel, next: &Lock) -> Result<Content, Error> {
-        let (content, generation) = (self.decrypt(parcel)?, parcel.label().generation);
+        let content = self.decrypt(parcel)?;
+        let generation = parcel.label().generation;
         if Generation::of(next, generation.last_old_epoch) != generation {
             return Err(Error::Parcel(
                 "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
             ));
         }
         next.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
-        if self
-            .lock
-            .validators
-            .iter()
-            .zip(&next.validators)
-            .any(|(before, after)| before.group_key != after.group_key)
-        {
+        let mut validator_pairs = self.lock.validators.iter().zip(&next.validators);
+        if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
             return Err(Error::Parcel("it is of a cluster with other validators"));
         }
         let position = next.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
-        let in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0));
-        match in_lock.eq(content.shares.public_keys().map(Some)) {
-            true => Ok(content),
-            false => Err(Error::Parcel("its key shares are not those of this node in its lock")),
+        let shares_in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0));
+        let shares_in_parcel = content.shares.public_keys().map(Some);
+        if !shares_in_lock.eq(shares_in_parcel) {
+            return Err(Error::Parcel("its key shares are not those of this node in its lock"));
         }
+        Ok(content)
     }
 
-    /// The signing history with which the node takes the lock of an opened parcel. What the lost machine has signed since, the peers
-    /// report in the rollback check.
+    /// Returns the signing history with which the node starts under the parcel's lock.
+    ///
+    /// The history lacks what the lost machine signed after the backup. The peers report those signatures in the rollback check.
     pub fn history(&self, parcel: &Parcel, next: &Lock, slots_per_epoch: u64) -> Interchange {
-        let (generation, keys) =
-            (parcel.label().generation, next.validators.iter().map(|validator| validator.group_key));
-        if let Some(last) = generation.last_old_epoch.filter(|_| generation.shares != self.generation.shares)
-        {
+        let generation = parcel.label().generation;
+        let keys = next.validators.iter().map(|validator| validator.group_key);
+        let has_new_shares = generation.shares != self.generation.shares;
+        if has_new_shares && let Some(last) = generation.last_old_epoch {
+            // The new shares must sign only after the last epoch of the old shares.
             return handover::initial_history(keys, last, slots_per_epoch);
         }
+        // Otherwise only the added validators need an entry, which says that they have never signed.
         let added = keys.skip(self.lock.validators.len());
         let unsigned = added.map(|key| ValidatorHistory {
             pubkey: key.0,
@@ -137,7 +138,7 @@ impl Recovering<'_> {
 }
 
 impl Backup {
-    /// Gives the backup a recovery key, whose secret exists nowhere else, and adds the public one to the node's.
+    /// Creates a recovery key for this backup. Only the backup holds the secret key, and the public key is added to the node's `keys`.
     pub fn add_recovery_key(&mut self, keys: &mut RecoveryKeys) {
         let (recipient, secret) = RecoverySecret::new_recovery_key();
         keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });
@@ -146,7 +147,7 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a parcel and its lock, and adds them to what is restored. The node takes them at its start, as if a peer had sent them.
+    /// Checks a parcel and its lock, and adds both to the files to restore. The node adopts them at its start, as if a peer had sent them.
     ///
     /// # Errors
     /// As [`Recovering::open`]. Or the backup is damaged, or has no recovery key.
@@ -156,14 +157,9 @@ impl Backup {
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
         let generation = recovery::generation_by(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
-        Recovering {
-            lock: &lock,
-            generation,
-            last_epoch: None,
-            node,
-            secret: &RecoverySecret::parse(secret),
-        }
-        .open(parcel, next)?;
+        let secret = RecoverySecret::parse(secret);
+        let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
+        recovering.open(parcel, next)?;
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), next.to_json().into());
         Ok(())

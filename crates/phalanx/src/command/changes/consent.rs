@@ -1,4 +1,5 @@
-//! An operator's approval: what is checked and shown before the question, and what is signed and stored after it.
+//! How an operator approves a suggested change. The command checks and shows the change, asks for confirmation, and then signs and stores
+//! the approval.
 
 pub(super) mod summary;
 
@@ -27,49 +28,51 @@ use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
 use crate::terminal;
 
-/// Nobody can compute a second suggestion whose hash begins with so many of the same digits.
+/// The number of hex digits that identify a suggestion safely. An attacker cannot compute a second suggestion whose hash has the same
+/// prefix of this length.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
-/// A change that this node has checked and can do its part of.
+/// A change that this node has checked and is able to carry out, with the text to show to the operator.
 #[derive(Default)]
 pub(super) struct Checked {
-    /// The operators' names, if the node has told them.
+    /// The operators' names, if the running node has reported them.
     operators: Vec<String>,
-    /// What changes, as far as it does not concern the operators.
+    /// The lines that describe the change, except for changes to the set of operators.
     lines: Vec<String>,
-    /// The registrations that a change of fees replaces, each with its successor.
+    /// For a change of fees, the pairs of the current and the new registration.
     fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
-    /// What follows from it.
+    /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
     /// Whether somebody holds the validators' whole keys afterwards.
     exposes_whole_keys: bool,
-    /// What signs fees or exits.
+    /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,
     /// The chain on which exits are signed.
     spec: Option<Spec>,
 }
 
-/// A suggestion that has passed this node's checks, and waits for the operator's word.
+/// A suggestion that has passed this node's checks, and awaits the operator's confirmation.
 pub(in crate::command) struct Proposal<'a> {
     pub(super) desk: Desk<'a>,
     pub(super) entry: Entry,
-    /// The suggestion itself, if it is not stored yet.
+    /// The suggestion's signed statement, if the suggestion is new and not yet stored.
     pub(super) new: Option<Statement>,
     pub(super) checked: Checked,
 }
 
 impl Proposal<'_> {
-    /// What all compare, if there is a newcomer.
+    /// Returns the verification number that all operators and a joining operator compare, or `None` if nobody joins.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.desk.lock, &self.entry)
     }
 
+    /// Returns the word that the operator must type to approve.
     pub(in crate::command) fn word(&self) -> &'static str {
         self.checked.word(self.entry.content())
     }
 
-    /// Signs and stores the approval. The caller has asked the operator.
+    /// Signs and stores the approval. The caller must have obtained the operator's confirmation.
     pub(in crate::command) fn commit(mut self) -> anyhow::Result<change::Id> {
         self.checked.store(&mut self.desk, &self.entry, self.new)?;
         self.desk.warn_unless_running();
@@ -77,25 +80,23 @@ impl Proposal<'_> {
     }
 }
 
-/// What the operator has said in advance.
+/// The answers that the operator has given on the command line, with `--yes` and `--number`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Given<'a> {
     pub(super) yes: bool,
     pub(super) number: Option<&'a str>,
 }
 
-/// The chain, as this operator's own beacon nodes have it.
+/// Fetches the state of the chain from this operator's own beacon nodes.
 pub(super) fn chain(desk: &Desk<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
     );
-    Ok(desk.runtime.block_on(terminal::asking_chain(ChainView::fetch(
-        endpoints,
-        &desk.lock,
-        &desk.node.data(),
-    )))?)
+    let data = desk.node.data();
+    let fetch = ChainView::fetch(endpoints, &desk.lock, &data);
+    Ok(desk.runtime.block_on(terminal::asking_chain(fetch))?)
 }
 
 impl Checked {
@@ -124,13 +125,18 @@ impl Checked {
         }
     }
 
+    /// Prepares the approval of a reviewed change of fees, and opens the signer for its registrations.
     pub(super) fn of_fees(
         desk: &Desk<'_>,
         approver: &Approver,
         content: &Content,
         Review { text, warnings, pairs, .. }: Review,
     ) -> anyhow::Result<Checked> {
-        let keys: Vec<_> = content.registrations(&desk.lock).iter().map(|one| GroupKey(one.pubkey)).collect();
+        let keys: Vec<_> = content
+            .registrations(&desk.lock)
+            .iter()
+            .map(|registration| GroupKey(registration.pubkey))
+            .collect();
         let signer = Some(signer(desk, approver, &keys)?);
         Ok(Checked {
             lines: vec![text],
@@ -141,6 +147,7 @@ impl Checked {
         })
     }
 
+    /// Checks suggested exits against the chain, and opens the signer for them.
     pub(super) fn of_exits(
         desk: &Desk<'_>,
         approver: &Approver,
@@ -149,11 +156,13 @@ impl Checked {
     ) -> anyhow::Result<Checked> {
         let exits = content.exits(&desk.lock);
         let warnings = exit::compare(&exits, &chain)?;
-        let signer = Some(signer(desk, approver, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>())?);
+        let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
+        let signer = Some(signer(desk, approver, &keys)?);
         let lines = vec![desk.runtime.block_on(exit::consequences(&exits, &chain))];
         Ok(Checked { lines, warnings, signer, spec: Some(chain.spec), ..Checked::new(desk, approver) })
     }
 
+    /// Checks a suggestion that gives its author signed exits as files, and opens the signer for those exits.
     pub(super) fn of_exit_files(
         desk: &Desk<'_>,
         approver: &Approver,
@@ -162,7 +171,8 @@ impl Checked {
     ) -> anyhow::Result<Checked> {
         let exits = content.signed_exits(&desk.lock);
         exit::require_indices(&exits, &chain)?;
-        let signer = Some(signer(desk, approver, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>())?);
+        let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
+        let signer = Some(signer(desk, approver, &keys)?);
         let lines = exits.iter().map(|(key, exit)| format!("  {}  {key}", exit.validator_index)).collect();
         let notes = [
             "Nothing is published now. The author alone gets a complete exit of each of these validators, as a file.",
@@ -179,81 +189,94 @@ impl Checked {
         })
     }
 
+    /// Checks a change that needs a key ceremony, and describes its consequences.
     fn of_ceremony(desk: &Desk<'_>, approver: &Approver, content: &Content) -> anyhow::Result<Checked> {
-        let (lock, me) = (&desk.lock, desk.board().me());
-        if content.check(lock, unix_now())?.operators.contains(&me) {
+        let me = desk.board().me();
+        if content.check(&desk.lock, unix_now())?.operators.contains(&me) {
             require_able(desk, approver).context("this node cannot take part in the ceremony")?;
         }
         let mut checked = Checked::new(desk, approver);
         if let Content::Validators(groups) = content {
-            let paid = groups
-                .iter()
-                .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
-            checked.warnings = burn::check(lock.definition.fork_version, paid)?;
-            let added: usize = groups.iter().map(|group| group.count as usize).sum();
-            let before = lock.validators.len();
-            checked.lines.push(format!("validators: {before} → {}", before + added));
-            checked.lines.extend(groups.iter().map(new_validators));
-            checked.warnings.extend(groups.iter().filter_map(|group| foreign_stake(desk, group)));
-            let me = Holder::Operator(desk.key.public_key());
-            if !exit::record::read(desk.node).validators_of(me).is_empty() {
-                checked.notes.push(
-                    "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits."
-                        .to_owned(),
-                );
-            }
-            checked
-                .notes
-                .push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
-            checked
-                .notes
-                .push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
+            checked.describe_new_validators(desk, groups)?;
         } else {
-            let after = content.new_definition(lock)?.context("the change makes no lock")?;
-            checked.warnings = screen::whole_keys(&lock.definition, &after);
-            checked.exposes_whole_keys = !checked.warnings.is_empty();
-            checked.warnings.extend(leaving_holders(desk, content));
-            let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
-            if !carries_exits {
-                checked.notes.push(
-                    "Partial exits do not carry over to the lower threshold: whoever still wants an exit signs it after the switch. \
-                     A node of release 0.3.0 or older does carry them over, so its operator first runs `phalanx exit drop --all`."
-                        .to_owned(),
-                );
-            }
-            if !content.removes(me) {
-                let pending = ExitStore::partial(&desk.node.data());
-                pending.require_readable()?;
-                checked.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
-            }
-            if matches!(content, Content::NewShares) {
-                let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
-                checked.notes.push(limit.to_owned());
-            }
-            let notice = notice(desk);
-            checked.notes.push(format!(
-                "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."
-            ));
+            checked.describe_new_shares(desk, content)?;
         }
         checked.notes.push(
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
         );
-        checked.notes.push(match content.removes(me) {
-            true => "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more.".to_owned(),
-            false => "A validator client or a remote signer needs the new keystores then: the node's log says where they are.\n\
-                      A new backup is due as soon as the ceremony is over."
-                .to_owned(),
-        });
+        let last_note = if content.removes(me) {
+            "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more."
+        } else {
+            "A validator client or a remote signer needs the new keystores then: the node's log says where they are.\n\
+             A new backup is due as soon as the ceremony is over."
+        };
+        checked.notes.push(last_note.to_owned());
         Ok(checked)
     }
 
-    /// What changes, what follows from it, and the warnings.
+    /// Adds the lines, warnings and notes for a change that adds validators.
+    fn describe_new_validators(&mut self, desk: &Desk<'_>, groups: &[NewValidators]) -> anyhow::Result<()> {
+        let recipients = groups
+            .iter()
+            .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
+        self.warnings = burn::check(desk.lock.definition.fork_version, recipients)?;
+        let added: usize = groups.iter().map(|group| group.count as usize).sum();
+        let before = desk.lock.validators.len();
+        self.lines.push(format!("validators: {before} → {}", before + added));
+        self.lines.extend(groups.iter().map(describe_group));
+        self.warnings.extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(desk, group)));
+        let me = Holder::Operator(desk.key.public_key());
+        if !exit::record::read(desk.node).validators_of(me).is_empty() {
+            self.notes.push(
+                "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits.".to_owned(),
+            );
+        }
+        self.notes.push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
+        self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
+        Ok(())
+    }
+
+    /// Adds the warnings and notes for a change that replaces the key shares.
+    fn describe_new_shares(&mut self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<()> {
+        let lock = &desk.lock;
+        let after = content.new_definition(lock)?.context("the change makes no lock")?;
+        self.warnings = screen::whole_keys(&lock.definition, &after);
+        self.exposes_whole_keys = !self.warnings.is_empty();
+        self.warnings.extend(exit_file_warnings(desk, content));
+        let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
+        if !carries_exits {
+            self.notes.push(
+                "Partial exits do not carry over to the lower threshold: whoever still wants an exit signs it after the switch. \
+                 A node of release 0.3.0 or older does carry them over, so its operator first runs `phalanx exit drop --all`."
+                    .to_owned(),
+            );
+        }
+        if !content.removes(desk.board().me()) {
+            let pending = ExitStore::partial(&desk.node.data());
+            pending.require_readable()?;
+            self.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
+        }
+        if matches!(content, Content::NewShares) {
+            let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
+            self.notes.push(limit.to_owned());
+        }
+        let notice = notice(desk);
+        self.notes.push(format!(
+            "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."
+        ));
+        Ok(())
+    }
+
+    /// Returns three paragraphs for the operator: the description of the change, the notes on its consequences, and the warnings.
     fn consequences(&self, desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<[String; 3]> {
-        let (lock, content) = (&desk.lock, entry.content());
-        let (mut lines, mut warnings) = (self.lines.clone(), self.warnings.clone());
-        if let Some(after) =
-            content.new_definition(lock)?.filter(|_| !matches!(content, Content::Validators(_)))
+        let lock = &desk.lock;
+        let content = entry.content();
+        let mut lines = self.lines.clone();
+        let mut warnings = self.warnings.clone();
+        let adds_validators = matches!(content, Content::Validators(_));
+        if let Some(after) = content.new_definition(lock)?
+            && !adds_validators
         {
             lines.extend(screen::operators(lock, content, &after));
             warnings.extend(screen::lost_margin(&lock.definition, &after));
@@ -263,17 +286,18 @@ impl Checked {
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
-    /// Prints the whole screen. Returns the number, if there is a newcomer.
+    /// Prints the full description of the suggestion. Returns the verification number if an operator is joining.
     pub(super) fn show(&self, desk: &Desk<'_>, entry: &Entry, asks: bool) -> anyhow::Result<Option<String>> {
         let number = screen::number(&desk.lock, entry);
         let mut parts = vec![screen::head(desk.board(), entry, &self.operators)];
         parts.extend(self.consequences(desk, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
-        show(&parts.join("\n\n"), asks).map(|()| number)
+        show(&parts.join("\n\n"), asks)?;
+        Ok(number)
     }
 
-    /// Shows the suggestion, asks, and stores the approval. `new` is the suggestion itself, if it is not stored yet.
+    /// Shows the suggestion, asks for confirmation, and stores the approval. `new` is the suggestion's statement if it is not stored yet.
     pub(super) fn approve(
         self,
         desk: &mut Desk<'_>,
@@ -281,20 +305,20 @@ impl Checked {
         given: Given<'_>,
     ) -> anyhow::Result<()> {
         let number = self.show(desk, entry, !given.yes)?;
-        let is_asked = entry.needed.operators.contains(&desk.board().me());
-        ask(self.word(entry.content()), number.as_deref(), given, is_asked).map_err(|error| {
-            let verb = if entry.author == desk.board().me() { "retract" } else { "decline" };
-            match error.is::<terminal::Declined>() && new.is_none() {
-                true => anyhow::anyhow!(
-                    "you have not approved it, and it stays open. To end that: phalanx {verb} {}",
-                    entry.id
-                ),
-                false => error,
+        let needs_our_approval = entry.needed.operators.contains(&desk.board().me());
+        if let Err(error) =
+            ask_for_confirmation(self.word(entry.content()), number.as_deref(), given, needs_our_approval)
+        {
+            let stays_open = error.is::<terminal::Declined>() && new.is_none();
+            if !stays_open {
+                return Err(error);
             }
-        })?;
+            let verb = if entry.author == desk.board().me() { "retract" } else { "decline" };
+            bail!("you have not approved it, and it stays open. To end that: phalanx {verb} {}", entry.id);
+        }
         self.store(desk, entry, new)?;
         let entry = desk.board().entry(entry.id).context("the suggestion is gone")?;
-        let done = if is_asked {
+        let done = if needs_our_approval {
             "You have approved it."
         } else {
             "It is suggested, and does not need your approval."
@@ -304,32 +328,38 @@ impl Checked {
         Ok(())
     }
 
-    /// Signs, and stores what the operator has confirmed.
+    /// Signs the confirmed change. Stores the suggestion if it is `new`, and this operator's approval if the change needs that approval.
     fn store(&self, desk: &mut Desk<'_>, entry: &Entry, new: Option<Statement>) -> anyhow::Result<()> {
-        let is_asked = entry.needed.operators.contains(&desk.board().me());
+        let needs_our_approval = entry.needed.operators.contains(&desk.board().me());
         let signatures = self.sign(desk, entry.content())?;
         let claim = desk.claim()?;
-        let (now, board) = (unix_now(), &mut desk.stored.board);
+        let now = unix_now();
+        let board = &mut desk.stored.board;
         if let Some(suggestion) = &new {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
         }
-        let approval =
-            is_asked.then(|| board.approve(entry.id, now)).transpose().context("cannot approve")?;
-        new.map_or(Ok(()), |suggestion| desk.stored.store(&suggestion))?;
-        approval.map_or(Ok(()), |approval| desk.stored.store_approval(&approval, &signatures))?;
-        if is_asked {
-            let notes = ExitStore::partial(&desk.node.data());
-            entry
-                .content()
-                .exits(&desk.lock)
-                .iter()
-                .for_each(|(key, exit)| notes.want_again(key, exit.epoch));
+        let approval = if needs_our_approval {
+            Some(board.approve(entry.id, now).context("cannot approve")?)
+        } else {
+            None
+        };
+        if let Some(suggestion) = new {
+            desk.stored.store(&suggestion)?;
+        }
+        if let Some(approval) = approval {
+            desk.stored.store_approval(&approval, &signatures)?;
+            // Approving an exit overrides an earlier `exit drop` of that exit.
+            let partial_exits = ExitStore::partial(&desk.node.data());
+            for (key, exit) in entry.content().exits(&desk.lock) {
+                partial_exits.want_again(&key, exit.epoch);
+            }
         }
         drop(claim);
         Ok(())
     }
 
-    /// What the operator types to approve. A habitual "yes" must not do for what cannot be undone.
+    /// Returns the word that the operator must type to approve. A risky change needs its own word, so that nobody approves it by typing
+    /// "yes" out of habit.
     fn word(&self, content: &Content) -> &'static str {
         match content {
             Content::Exit { .. } => "exit",
@@ -342,24 +372,27 @@ impl Checked {
         }
     }
 
+    /// Signs the change's exits or registrations with this node's key shares. Other changes need no such signatures.
     fn sign(&self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<Vec<SignatureBytes>> {
         let signatures = match (&self.signer, &self.spec) {
-            (Some(signer), Some(spec)) => desk.runtime.block_on(
-                signer.exits(&Consent::given_by_operator(&content.signed_exits(&desk.lock)), spec),
-            )?,
-            (Some(signer), None) => desk.runtime.block_on(
-                signer.registrations(&Consent::given_by_operator(&content.registrations(&desk.lock))),
-            )?,
+            (Some(signer), Some(spec)) => {
+                let exits = content.signed_exits(&desk.lock);
+                desk.runtime.block_on(signer.exits(&Consent::given_by_operator(&exits), spec))?
+            }
+            (Some(signer), None) => {
+                let registrations = content.registrations(&desk.lock);
+                desk.runtime.block_on(signer.registrations(&Consent::given_by_operator(&registrations)))?
+            }
             (None, _) => Vec::new(),
         };
-        // Not even this operator's node gets them in the clear.
+        // Signatures for exit files are encrypted to the suggestion's author, so that not even this operator's node can read them.
         let Some(recipient) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(recipient, &signatures)
             .context("the suggestion's key for the signatures is not valid: decline it")
     }
 }
 
-/// Prints what an operator decides on. If it is asked, it has to see that also when the output goes to a file.
+/// Prints the text that the operator decides on. If a question follows and the output is redirected, also prints the text to the terminal.
 pub(in crate::command) fn show(text: &str, asks: bool) -> anyhow::Result<()> {
     if asks && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
         eprintln!("{text}");
@@ -367,14 +400,21 @@ pub(in crate::command) fn show(text: &str, asks: bool) -> anyhow::Result<()> {
     terminal::say(text)
 }
 
-/// Who has to do what next.
+/// Returns a message that says whose approvals are still missing, and how those operators can approve.
 pub(super) fn what_follows(desk: &Desk<'_>, entry: &Entry) -> String {
-    let (missing, id) = (entry.missing(), entry.id);
-    let who = match entry.needed.count.saturating_sub(entry.approved().len()) {
-        0 if entry.content().recipient().is_some() => return "Enough operators have approved, so its author gets the files.".to_owned(),
-        0 => return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned(),
-        all if all >= missing.len() => screen::names(&missing),
-        some => format!("{some} more of {}", screen::names(&missing)),
+    let missing = entry.missing();
+    let id = entry.id;
+    let still_needed = entry.needed.count.saturating_sub(entry.approved().len());
+    if still_needed == 0 {
+        if entry.content().recipient().is_some() {
+            return "Enough operators have approved, so its author gets the files.".to_owned();
+        }
+        return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned();
+    }
+    let who = if still_needed >= missing.len() {
+        screen::names(&missing)
+    } else {
+        format!("{still_needed} more of {}", screen::names(&missing))
     };
     let typist = if missing.contains(&desk.board().me()) {
         "Type this here, and ask the others to type it"
@@ -388,7 +428,8 @@ pub(super) fn what_follows(desk: &Desk<'_>, entry: &Entry) -> String {
     )
 }
 
-/// Nobody reads the screen of an approval with `--yes`, so the digits alone say what is approved.
+/// Warns if `digits` is too short to identify a suggestion safely. With `--yes` nobody reads the description, so only the digits determine
+/// what is approved.
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
         eprintln!(
@@ -398,7 +439,13 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
     }
 }
 
-fn ask(word: &str, number: Option<&str>, given: Given<'_>, is_asked: bool) -> anyhow::Result<()> {
+/// Checks `--number` against the suggestion's verification number. Then asks the operator to type `word`, unless `--yes` is given.
+fn ask_for_confirmation(
+    word: &str,
+    number: Option<&str>,
+    given: Given<'_>,
+    needs_our_approval: bool,
+) -> anyhow::Result<()> {
     match (number, given.number) {
         (Some(number), Some(given)) if terminal::plain(number) != terminal::plain(given) => {
             bail!(
@@ -415,11 +462,12 @@ fn ask(word: &str, number: Option<&str>, given: Given<'_>, is_asked: bool) -> an
         (Some(_), _) => {
             terminal::confirm("Do all operators and the newcomer see this number, and do you approve?", word)
         }
-        _ => terminal::confirm(if is_asked { "Approve?" } else { "Suggest it?" }, word),
+        _ => terminal::confirm(if needs_our_approval { "Approve?" } else { "Suggest it?" }, word),
     }
 }
 
-/// The peers take the signatures for those of this node's position, so no other shares may make them.
+/// Opens the signer for these validators, and checks that it holds this node's own shares. Peers attribute the signatures to this node's
+/// share number, so other shares would produce invalid signatures.
 fn signer(desk: &Desk<'_>, approver: &Approver, keys: &[GroupKey]) -> anyhow::Result<ShareSigner> {
     let signer = desk.runtime.block_on(partials::signer(desk.node, &approver.signing, &desk.lock, keys))?;
     ensure!(
@@ -430,28 +478,29 @@ fn signer(desk: &Desk<'_>, approver: &Approver, keys: &[GroupKey]) -> anyhow::Re
     Ok(signer)
 }
 
-/// Refuses now what would make the ceremony fail when all others have approved.
+/// Checks that this node can take part in a ceremony. A problem found now is better than a ceremony that fails after all others have
+/// approved.
 fn require_able(desk: &Desk<'_>, Approver { node, signing, .. }: &Approver) -> anyhow::Result<()> {
-    // Nodes with expired shares could otherwise remove the operator that they wait for, and so release each other.
+    // A restored node's shares may have expired. Without this rule, such nodes could remove the operator whose answer they are waiting for,
+    // and then sign with expired shares.
     ensure!(
         !node.data().standing().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
     );
     eprintln!("checking this node's key shares of {}", count(desk.lock.validators.len(), "validator"));
-    signing
-        .sources(node, &desk.lock)?
-        .for_change()?
-        .require_all_of(&desk.lock, desk.lock.share_index(&desk.key.public_key())?)?;
+    let shares = signing.sources(node, &desk.lock)?.for_change()?;
+    let share_index = desk.lock.share_index(&desk.key.public_key())?;
+    shares.require_all_of(&desk.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // A ledger that has promised a handover to `phalanx edit` belongs to an outdated lock. A stopped node checks that itself.
+    // If the ledger has promised a handover to `phalanx edit`, this lock is outdated. A stopped node checks for that promise by itself.
     if desk.is_node_running() {
         desk.runtime.block_on(desk.ledger().require_unchanged())?;
     }
     Ok(())
 }
 
-/// A warning for each operator who leaves with exit files.
-fn leaving_holders(desk: &Desk<'_>, content: &Content) -> Vec<String> {
+/// Returns a warning for each operator who leaves the cluster while holding exit files.
+fn exit_file_warnings(desk: &Desk<'_>, content: &Content) -> Vec<String> {
     let record = exit::record::read(desk.node);
     let mut warnings = Vec::new();
     for (position, operator) in (0..=u8::MAX).zip(desk.lock.operators().unwrap_or_default()) {
@@ -467,7 +516,7 @@ fn leaving_holders(desk: &Desk<'_>, content: &Content) -> Vec<String> {
     warnings
 }
 
-fn new_validators(group: &NewValidators) -> String {
+fn describe_group(group: &NewValidators) -> String {
     format!(
         "{}:\n  fees go to    {}\n  stake goes to {}",
         count(group.count, "new validator"),
@@ -476,27 +525,27 @@ fn new_validators(group: &NewValidators) -> String {
     )
 }
 
-fn foreign_stake(desk: &Desk<'_>, group: &NewValidators) -> Option<String> {
+/// Returns a warning if no existing validator has the new validators' withdrawal address.
+fn unknown_withdrawal_warning(desk: &Desk<'_>, group: &NewValidators) -> Option<String> {
     let address = |position| desk.lock.definition.addresses_of(position)?.withdrawal.address();
     let is_known =
         (0..desk.lock.validators.len()).any(|position| address(position) == Some(group.withdrawal));
-    (!is_known).then(|| {
-        format!(
-            "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
-            shown_address(group.withdrawal)
-        )
-    })
+    if is_known {
+        return None;
+    }
+    Some(format!(
+        "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
+        shown_address(group.withdrawal)
+    ))
 }
 
-/// The time from a ceremony to the first epoch of its shares.
+/// Describes the time from a ceremony to the first epoch of its new shares, as a duration if the chain is known, and otherwise in epochs.
 fn notice(desk: &Desk<'_>) -> String {
     let known = ChainFile::of(&desk.node.data()).known(desk.lock.definition.fork_version).ok().flatten();
     match known.map(|known| EpochClock::of(&known.spec)) {
         Some(clock) => {
-            format!(
-                "about {}",
-                duration(NOTICE_EPOCHS * clock.slots_per_epoch * clock.slot_duration_ms / 1_000)
-            )
+            let seconds = NOTICE_EPOCHS * clock.slots_per_epoch * clock.slot_duration_ms / 1_000;
+            format!("about {}", duration(seconds))
         }
         None => format!("about {NOTICE_EPOCHS} epochs"),
     }

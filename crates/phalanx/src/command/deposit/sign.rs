@@ -19,7 +19,7 @@ use crate::terminal;
 /// Signs deposits with this node's shares and writes the file for the other operators.
 pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
-    let messages = messages(arguments, &lock)?;
+    let messages = deposit_messages(arguments, &lock)?;
     let mut keys: Vec<GroupKey> = messages.iter().map(|message| GroupKey(message.pubkey)).collect();
     keys.dedup();
     let runtime = runtime()?;
@@ -40,36 +40,40 @@ pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The deposits to sign. They must be the same at all operators.
-fn messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositMessage>> {
+/// Builds the deposit messages to sign, and prints them for the operator. All operators must sign the same messages.
+fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositMessage>> {
     let compounding = arguments.compounding.unwrap_or(lock.definition.compounding);
     let amounts: Vec<u64> = arguments.deposit_amounts.iter().map(|amount| amount.0).collect();
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
-    let wanted = wanted(arguments, lock)?;
-    let withdrawals = withdrawals(arguments, lock, &wanted)?;
+    let wanted = selected_validators(arguments, lock)?;
+    let withdrawals = withdrawal_addresses(arguments, lock, &wanted)?;
     eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), 1))));
     terminal::warn(burn::check(
         lock.definition.fork_version,
         withdrawals.iter().map(|address| (Money::Stake, *address)),
     )?);
-    let each: Vec<String> =
+    let amounts_in_eth: Vec<String> =
         amounts.iter().map(|gwei| format!("{} ETH", cluster::words::eth(*gwei))).collect();
     let kind = if compounding { "compounding" } else { "not compounding" };
     for ((_, key), address) in wanted.iter().zip(&withdrawals) {
-        eprintln!("{key}: {}, {kind}, stake to {}", each.join(", "), cluster::shown_address(*address));
+        eprintln!(
+            "{key}: {}, {kind}, stake to {}",
+            amounts_in_eth.join(", "),
+            cluster::shown_address(*address)
+        );
     }
-    let to_validator = |((_, key), address): (&(usize, GroupKey), &Address)| {
+    let mut messages = Vec::new();
+    for ((_, key), address) in wanted.iter().zip(&withdrawals) {
         let withdrawal_credentials = cluster::withdrawal_credentials(*address, compounding);
-        let key = key.0;
-        let message =
-            move |amount: &u64| DepositMessage { pubkey: key, withdrawal_credentials, amount: *amount };
-        amounts.iter().map(message).collect::<Vec<_>>()
-    };
-    Ok(wanted.iter().zip(&withdrawals).flat_map(to_validator).collect())
+        for amount in &amounts {
+            messages.push(DepositMessage { pubkey: key.0, withdrawal_credentials, amount: *amount });
+        }
+    }
+    Ok(messages)
 }
 
-/// The validators with their positions in the lock.
-fn wanted(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<(usize, GroupKey)>> {
+/// Returns the validators that the arguments select, each with its position in the lock.
+fn selected_validators(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<(usize, GroupKey)>> {
     let validators = || lock.validators.iter().map(|validator| validator.group_key).enumerate();
     if arguments.all {
         return Ok(validators().collect());
@@ -82,34 +86,35 @@ fn wanted(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<(usize, Gr
     arguments.validator_public_keys.iter().map(find).collect()
 }
 
-/// The withdrawal addresses: as given, or as in the lock. Warns if they differ.
-fn withdrawals(
+/// Returns each selected validator's withdrawal address, from the arguments or else from the lock. Warns if a given address differs from
+/// the lock.
+fn withdrawal_addresses(
     arguments: &DepositSign,
     lock: &Lock,
     wanted: &[(usize, GroupKey)],
 ) -> anyhow::Result<Vec<Address>> {
-    let agreed = |(position, key): &(usize, GroupKey)| {
+    let address_in_lock = |(position, key): &(usize, GroupKey)| {
         let addresses = lock.definition.addresses_of(*position);
         let address = addresses.and_then(|addresses| addresses.withdrawal.address());
         address.with_context(|| {
             format!("the cluster lock has no withdrawal address for {key}: add --withdrawal-addresses")
         })
     };
-    let told = match arguments.withdrawal_addresses.as_slice() {
-        [] => return wanted.iter().map(agreed).collect(),
-        [one] => vec![*one; wanted.len()],
-        each if each.len() == wanted.len() => each.to_vec(),
-        each => bail!(
+    let given = match arguments.withdrawal_addresses.as_slice() {
+        [] => return wanted.iter().map(address_in_lock).collect(),
+        [address] => vec![*address; wanted.len()],
+        addresses if addresses.len() == wanted.len() => addresses.to_vec(),
+        addresses => bail!(
             "--withdrawal-addresses: {} addresses for {}. Name one for all, or one for each",
-            each.len(),
+            addresses.len(),
             count(wanted.len(), "validator")
         ),
     };
-    for (validator, address) in wanted.iter().zip(&told) {
+    for (validator, address) in wanted.iter().zip(&given) {
         if address.is_zero() {
             bail!("--withdrawal-addresses: no one controls the zero address, so the stake would be lost");
         }
-        if agreed(validator).ok().as_ref() != Some(address) {
+        if address_in_lock(validator).ok() != Some(*address) {
             eprintln!(
                 "WARNING: the stake of {} would go to {address}, which is not what the cluster lock says. The \
                  address takes effect if this is the validator's first deposit",
@@ -117,11 +122,12 @@ fn withdrawals(
             );
         }
     }
-    Ok(told)
+    Ok(given)
 }
 
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
-    let (count, threshold) = (count(partial.deposits.len(), "deposit"), lock.definition.threshold);
+    let count = count(partial.deposits.len(), "deposit");
+    let threshold = lock.definition.threshold;
     let operator = OperatorName::of_share(partial.share_index);
     terminal::say(&format!(
         "{}: {count} signed by {operator}\nFiles of {threshold} operators make them complete: `phalanx \

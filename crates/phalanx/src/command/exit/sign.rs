@@ -22,7 +22,7 @@ use crate::command::cluster_files::runtime;
 use crate::command::partials;
 use crate::terminal;
 
-/// Signs exits and submits them to this operator's node, or writes them into files.
+/// Signs voluntary exits, and submits them to this operator's node or writes them to files.
 pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let runtime = runtime()?;
@@ -30,18 +30,21 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Shows the planned exits, asks for confirmation, and then signs and delivers each partial exit.
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
-    let node = arguments.node_url.clone().map(|url| url.0).or_else(|| arguments.validator_api.url());
+    let node = match &arguments.node_url {
+        Some(url) => Some(url.0.clone()),
+        None => arguments.validator_api.url(),
+    };
     if node.is_none() && arguments.output_dir.is_none() {
         bail!("the node runs with --no-validator-api, so it takes no exit: write a file with --output-dir");
     }
+    let is_offline = arguments.offline || arguments.beacon.endpoints().urls.is_empty();
     let Planned { exits, spec, screen } =
-        match arguments.offline || arguments.beacon.endpoints().urls.is_empty() {
-            true => plan_offline(arguments, lock)?,
-            false => plan(arguments, lock).await?,
-        };
+        if is_offline { plan_offline(arguments, lock)? } else { plan(arguments, lock).await? };
     let keys: Vec<GroupKey> = exits.iter().map(|(key, _)| *key).collect();
-    let (epoch, threshold) = (exits[0].1.epoch, lock.definition.threshold);
+    let epoch = exits[0].1.epoch;
+    let threshold = lock.definition.threshold;
     let sources = arguments.signing.sources(&arguments.node, lock)?;
     let signers = terminal::waiting_for(
         "the keystores or the remote signer",
@@ -58,21 +61,19 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     }
     let consent = Consent::given_by_operator(&exits);
     for signer in signers {
-        for (done, ((key, message), signature)) in
-            exits.iter().zip(signer.exits(&consent, &spec).await?).enumerate()
-        {
+        let signatures = signer.exits(&consent, &spec).await?;
+        for (done, ((key, message), signature)) in exits.iter().zip(signatures).enumerate() {
             let signed_exit = SignedVoluntaryExit { message: *message, signature };
             let partial =
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
-            hand_over(arguments, node.iter().cloned().collect(), lock, &partial).await.with_context(
-                || {
-                    format!(
-                        "{done} of {} done, and none from validator {} on",
-                        count(exits.len(), "exit"),
-                        message.validator_index
-                    )
-                },
-            )?;
+            let delivered = deliver_exit(arguments, node.iter().cloned().collect(), lock, &partial).await;
+            delivered.with_context(|| {
+                format!(
+                    "{done} of {} done, and none from validator {} on",
+                    count(exits.len(), "exit"),
+                    message.validator_index
+                )
+            })?;
         }
     }
     if arguments.output_dir.is_none() {
@@ -83,25 +84,25 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What is to be signed.
+/// The exits to sign, with the text that the operator confirms.
 struct Planned {
-    /// At least one, and all for the same epoch.
+    /// The exits to sign. There is at least one exit, and all have the same epoch.
     exits: Vec<(GroupKey, VoluntaryExit)>,
     spec: Spec,
-    /// What the operator reads before it confirms.
+    /// The text that the operator reads before confirming.
     screen: String,
 }
 
+/// Plans the exits of the selected validators, with their indices and states from a beacon node.
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
-    let chain =
-        terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &arguments.node.data()))
-            .await;
+    let data = arguments.node.data();
+    let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
     let chain = chain.context("nothing was signed; on a machine without a network, add --offline")?;
     let is_named = |key: &GroupKey| {
-        arguments.validator_public_key.is_none_or(|named| named == key.0)
-            && arguments
-                .validator_index
-                .is_none_or(|named| chain.validators.get(key).is_some_and(|known| known.index == named))
+        let matches_key = arguments.validator_public_key.is_none_or(|named| named == key.0);
+        let index = chain.validators.get(key).map(|validator| validator.index);
+        let matches_index = arguments.validator_index.is_none_or(|named| index == Some(named));
+        matches_key && matches_index
     };
     let is_selected =
         arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
@@ -113,10 +114,14 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     Ok(Planned { screen: consequences(&exits, &chain).await, exits, spec: chain.spec })
 }
 
-/// Exits are signed for Capella in every later fork, so the constants that are built in or stored are enough.
+/// Plans one exit without a beacon node. The built-in or stored chain constants are enough, because an exit always uses the Capella fork
+/// version.
 fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
-    let only = lock.validators.first().filter(|_| lock.validators.len() == 1).map(|only| only.group_key);
-    let key = arguments.validator_public_key.map(GroupKey).or(only);
+    let key = match (arguments.validator_public_key, lock.validators.as_slice()) {
+        (Some(named), _) => Some(GroupKey(named)),
+        (None, [only_validator]) => Some(only_validator.group_key),
+        (None, _) => None,
+    };
     let (Some(key), Some(index), Some(epoch), Some(_)) =
         (key, arguments.validator_index, arguments.exit_epoch, &arguments.output_dir)
     else {
@@ -131,7 +136,11 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let known = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
     let spec = known.context("this chain is not built in: copy chain.json here from a node that has run, or name a beacon node")?.spec;
     let now = EpochClock::of(&spec).current_epoch();
-    terminal::warn((epoch > now.0).then(|| format!("it is epoch {now} by this machine's clock, and no beacon node takes this exit before epoch {epoch}")));
+    if epoch > now.0 {
+        terminal::warn([format!(
+            "it is epoch {now} by this machine's clock, and no beacon node takes this exit before epoch {epoch}"
+        )]);
+    }
     let screen = format!(
         "An exit cannot be undone. It ends this validator:\n  {index}  {key}\nNo beacon node has confirmed that index. With a wrong one the \
          exit is not valid, which `phalanx exit broadcast --dry-run` shows."
@@ -143,26 +152,28 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     })
 }
 
-async fn hand_over(
+/// Writes a partial exit to `--output-dir` if that flag is set, and otherwise submits the exit to this operator's node.
+async fn deliver_exit(
     arguments: &ExitSign,
     urls: Vec<Url>,
     lock: &Lock,
     partial: &PartialExit,
 ) -> anyhow::Result<()> {
-    let (pending, key) = (ExitStore::partial(&arguments.node.data()), GroupKey(partial.public_key));
+    let pending = ExitStore::partial(&arguments.node.data());
+    let key = GroupKey(partial.public_key);
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
         pending.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
-    // The headers may contain access keys of the beacon nodes.
+    // Do not send the beacon nodes' HTTP headers to the node, because they may contain access keys.
     let beacon = arguments.beacon.endpoints();
     let node = Endpoints { urls, headers: Vec::new(), ..beacon };
-    let taken = submit_exit_to_node(node, lock, &partial.signed_exit).await;
-    taken.context(
+    let submitted = submit_exit_to_node(node, lock, &partial.signed_exit).await;
+    submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // A node that has run since `exit drop` knows the signature, and so does not store it again.
+    // A node that has kept running since `exit drop` still knows this signature, and will not store it again. So store the signature here.
     if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
         pending.sign_anew(&key, partial.signed_exit)?;
         eprintln!(

@@ -22,18 +22,19 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let fees = Fees::read(&arguments.node, &lock)?;
     let change = match &arguments.file {
-        Some(path) => from_file(path, &lock)?,
-        None => from_flags(arguments, &fees)?,
+        Some(path) => change_from_file(path, &lock)?,
+        None => change_from_flags(arguments, &fees)?,
     };
     let review = fees.review(&change, arguments.fee_recipient.is_some())?;
     let wanted: Vec<GroupKey> = change.messages.iter().map(|message| GroupKey(message.pubkey)).collect();
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;
-    let usual = format!("fee-recipients-share{}.json", signer.index());
-    let path = PathToWrite::new_file(arguments.output.as_ref(), &usual, "with --output")?;
+    let default_name = format!("fee-recipients-share{}.json", signer.index());
+    let path = PathToWrite::new_file(arguments.output.as_ref(), &default_name, "with --output")?;
     confirm(&review, arguments.yes)?;
     let consent = Consent::given_by_operator(&change.messages);
-    let (index, signatures) = (signer.index(), runtime.block_on(signer.registrations(&consent))?);
+    let index = signer.index();
+    let signatures = runtime.block_on(signer.registrations(&consent))?;
     let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
     let partial = PartialRegistrations {
         share_index: index.number(),
@@ -52,16 +53,17 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
-    let others = PartialRegistrations::read(path)?;
-    if others.fork_version != lock.definition.fork_version {
+/// Reads the change to sign from another operator's file of partial registrations.
+fn change_from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
+    let partial = PartialRegistrations::read(path)?;
+    if partial.fork_version != lock.definition.fork_version {
         bail!("{}: these registrations are for another network than the cluster's", path.display());
     }
-    let messages = others.registrations.iter().map(|registration| registration.message).collect();
-    Ok(Change { messages, fee_recipients_as_of: others.fee_recipients_as_of })
+    let messages = partial.registrations.iter().map(|registration| registration.message).collect();
+    Ok(Change { messages, fee_recipients_as_of: partial.fee_recipients_as_of })
 }
 
-fn from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::Result<Change> {
+fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::Result<Change> {
     if arguments.fee_recipient.is_none() && arguments.gas_limit.is_none() {
         bail!("there is nothing to change: add --fee-recipient, --gas-limit or both");
     }
@@ -72,14 +74,17 @@ fn from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::Result<C
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows what changes, and asks if there is a terminal. A return to a former fee recipient needs an answer or `--yes`.
+/// Shows the changes, and asks for confirmation unless `--yes` is given.
+///
+/// Without a terminal the question is skipped, except when the change returns to a former fee recipient.
 fn confirm(review: &Review, is_confirmed: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-    if is_confirmed || (!review.is_return && !std::io::stdin().is_terminal()) {
+    let must_ask = review.is_return || std::io::stdin().is_terminal();
+    if is_confirmed || !must_ask {
         return Ok(());
     }
-    // The operator has to see the changes also when the output goes to a file.
+    // Also print the changes to standard error, so that the operator sees them when the output is redirected.
     if !std::io::stdout().is_terminal() {
         eprintln!("{}", review.text);
     }
