@@ -1,9 +1,11 @@
 //! The journal of a key ceremony: all inputs of a node, so that it can resume after a crash.
 //!
-//! An SQLite file of encrypted entries. Each is on disk before the node acts on it, so the entries determine what the node has
-//! sent. They contain parts of new keys, so they are encrypted with a key that only this node has (AES-256-GCM; the nonce is the
-//! entry's number, the key depends on the journal's salt). The node's key lies beside the journal, so the passphrase of the new
-//! keystores, if they get one, goes into that key too. The file is removed when the ceremony is over.
+//! The journal is an SQLite file of encrypted entries. Each entry is on disk before the node acts on it, so the entries determine what the
+//! node has sent. The file is removed when the ceremony is over.
+//!
+//! Entries contain parts of new keys, so they are encrypted with AES-256-GCM, using the entry's number as the nonce. The encryption key is
+//! derived from the journal's salt and the node's identity key. The identity key is stored beside the journal, so the new keystores'
+//! passphrase, if there is one, also goes into the encryption key.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -42,10 +44,10 @@ pub struct CeremonyJournal {
 }
 
 impl CeremonyJournal {
-    /// Opens or creates the journal of that ceremony. Returns its entries in order.
+    /// Opens or creates the journal of the ceremony with the ID `ceremony`. Returns the journal and its entries, in order.
     ///
     /// # Errors
-    /// It belongs to another ceremony or node, is damaged or in use, or the disk fails.
+    /// The journal belongs to another ceremony or node, is damaged or in use, or the disk fails.
     pub fn open(
         path: &Path,
         key: &NodeKey,
@@ -66,7 +68,7 @@ impl CeremonyJournal {
         let cipher = cipher_of(key, passphrase, salt);
         let mut journal = CeremonyJournal { path: path.to_owned(), connection, cipher, ceremony, next: 0 };
         let entries = journal.read().or_else(|_| {
-            // The ceremony may have begun without a passphrase.
+            // Retry without the passphrase, because the ceremony may have begun before the passphrase was set.
             journal.cipher = cipher_of(key, None, salt);
             journal.read()
         })?;
@@ -74,7 +76,7 @@ impl CeremonyJournal {
         Ok((journal, entries))
     }
 
-    /// Adds entries, all or none. They are on disk when this returns.
+    /// Appends the entries atomically. The entries are on disk when this function returns.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -104,10 +106,11 @@ impl CeremonyJournal {
         let CeremonyJournal { path, connection, .. } = self;
         connection.close().map_err(|(_, error)| refusal(&path, &error))?;
         fs::remove_file(&path).map_err(|error| Error::io(&path, "remove", error))?;
-        // The file has parts of keys, and must not reappear after a power loss.
+        // Sync the deletion. The journal holds parts of keys, and must not reappear after a power loss.
         sync_directory_of(&path)
     }
 
+    /// Reads and decrypts all entries, in order.
     fn read(&self) -> Result<Vec<Entry>, Error> {
         let failed = |error| refusal(&self.path, &error);
         let mut query =
@@ -135,6 +138,7 @@ impl CeremonyJournal {
     }
 }
 
+/// Derives the journal's cipher from its salt, the node's identity key and the optional passphrase.
 fn cipher_of(key: &NodeKey, passphrase: Option<&Passphrase>, salt: [u8; 32]) -> Aes256Gcm {
     let mut hash =
         Sha256::new().chain_update(LABEL).chain_update(salt).chain_update(key.to_bytes().as_slice());
@@ -162,7 +166,7 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// The journal's salt. A new journal gets a random one.
+/// Returns the journal's salt, after checking that the journal belongs to `ceremony`. Stores a random salt in a new journal.
 fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8; 32], Error> {
     let failed = |error| refusal(path, &error);
     let known = connection

@@ -1,17 +1,18 @@
-//! The proof that the operator wants an exit, a fee recipient or a deposit signed. No duty asks for these, and they move money.
+//! The operator's consent to sign an exit, a registration or a deposit. These messages move money, and no duty needs them.
 
 use bls::{PublicKey, ShareIndex, Signature};
 use cluster::{GroupKey, Lock, Signed};
 use eth::{SignedVoluntaryExit, Spec, VoluntaryExit};
 
-/// Messages that the operator has consented to. It has two origins: [`given_by_operator`](Consent::given_by_operator) and
-/// [`signed_before`](Consent::signed_before).
+/// Messages that the operator has agreed to sign. Only [`given_by_operator`](Consent::given_by_operator) and
+/// [`signed_before`](Consent::signed_before) create this type.
 #[derive(Debug)]
 pub struct Consent<M>(Vec<M>);
 
 impl<M: Clone> Consent<M> {
-    /// The operator has asked for these messages with a command on this machine, and has answered its questions. `cargo xtask tidy` lists
-    /// the commands that may say so. A running node never does.
+    /// Declares that the operator has requested and confirmed these messages with a command on this machine.
+    ///
+    /// `cargo xtask tidy` allows only the listed commands to call this function. A running node never calls it.
     pub fn given_by_operator(messages: &[M]) -> Consent<M> {
         Consent(messages.to_vec())
     }
@@ -23,7 +24,7 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// The exits that this share of the lock has signed, so that new shares may sign them too. All others are left out.
+    /// Carries the operator's consent over to new key shares. Keeps only the exits that have a valid signature by `share` of `lock`.
     pub fn signed_before(
         exits: &[(GroupKey, SignedVoluntaryExit)],
         lock: &Lock,

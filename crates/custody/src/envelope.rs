@@ -1,6 +1,7 @@
-//! Partial signatures that only one operator's command can read. They pass through the nodes in the place of plain ones.
+//! Envelopes encrypt partial signatures so that only one operator's command can read them. The nodes relay an envelope as if it were a list
+//! of signatures.
 //!
-//! The envelope is the length of an age file in four bytes, that file, and zeros up to a multiple of a signature's length.
+//! An envelope is a 4-byte length, an age file of that length, and zero padding up to a multiple of a signature's length.
 
 use std::io::{Read, Write};
 
@@ -13,43 +14,45 @@ use zeroize::Zeroizing;
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {
-    /// The content of the file of a new one.
+    /// Generates a key, and returns the content of its secret file.
     pub fn generate() -> Zeroizing<String> {
         Identity::generate().to_string().expose_secret().to_owned().into()
     }
 
-    /// The key in a file with this content.
+    /// Parses the content of a key's secret file.
     pub fn parse(content: &str) -> Option<EnvelopeKey> {
         content.trim().parse().ok().map(EnvelopeKey)
     }
 
-    /// Its public key.
+    /// Returns the public key to which envelopes are encrypted.
     pub fn recipient(&self) -> String {
         self.0.to_public().to_string()
     }
 
-    /// Encrypts signatures. `None` if the recipient is no public key.
+    /// Encrypts signatures into an envelope. Returns `None` if `recipient` is not a valid public key.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
-        let mut writer = age::Encryptor::with_recipients(std::iter::once(&recipient as _))
-            .ok()?
-            .wrap_output(Vec::new())
-            .ok()?;
-        signatures.iter().try_for_each(|signature| writer.write_all(&signature.0)).ok()?;
+        let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;
+        let mut writer = encryptor.wrap_output(Vec::new()).ok()?;
+        for signature in signatures {
+            writer.write_all(&signature.0).ok()?;
+        }
         let file = writer.finish().ok()?;
-        let mut bytes = [&u32::try_from(file.len()).ok()?.to_be_bytes(), &file[..]].concat();
+        let length = u32::try_from(file.len()).ok()?;
+        let mut bytes = [&length.to_be_bytes(), &file[..]].concat();
         bytes.resize(bytes.len().next_multiple_of(size_of::<SignatureBytes>()), 0);
         Some(signatures_in(&bytes))
     }
 
-    /// The signatures, which are not verified. `None` if the envelope is damaged, or for another key.
+    /// Decrypts an envelope, and returns its signatures unverified. Returns `None` if the envelope is damaged or was made for another key.
     pub fn open(&self, envelope: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let bytes: Vec<u8> = envelope.iter().flat_map(|part| part.0).collect();
         let (length, rest) = bytes.split_first_chunk()?;
         let encrypted = rest.get(..u32::from_be_bytes(*length) as usize)?;
         let decryptor = age::Decryptor::new_buffered(encrypted).ok()?;
         let mut plain = Vec::new();
-        decryptor.decrypt(std::iter::once(&self.0 as _)).ok()?.read_to_end(&mut plain).ok()?;
+        let mut reader = decryptor.decrypt(std::iter::once(&self.0 as _)).ok()?;
+        reader.read_to_end(&mut plain).ok()?;
         Some(signatures_in(&plain))
     }
 }

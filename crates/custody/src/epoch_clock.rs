@@ -1,4 +1,4 @@
-//! The current slot and epoch by wall time. The ledger permits nothing beyond them.
+//! Computes the current slot and epoch from the system time. The ledger uses this clock to refuse slots in the future.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -26,7 +26,7 @@ impl EpochClock {
         }
     }
 
-    /// The clock of a public network. `None` for other networks: cluster files do not hold their slot times.
+    /// Returns the clock of a public network. Returns `None` for other networks, because cluster files do not state slot durations.
     pub fn of_network(network: &Network) -> Option<EpochClock> {
         let (slot_duration_ms, slots_per_epoch) = match &*network.name {
             "mainnet" | "goerli" | "sepolia" | "hoodi" => (12_000, 32),

@@ -1,4 +1,4 @@
-//! The errors of this crate, each with its remedy.
+//! The errors of this crate. Each error message tells the operator what to do.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub enum Error {
          signed makes one when it starts", .path.display()
     )]
     LedgerMissing {
-        /// Where it was expected.
+        /// The path at which the ledger was expected.
         path: PathBuf,
     },
     /// A file exists where a new ledger was to be created.
@@ -29,7 +29,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// The log of an earlier ledger exists where a new ledger was to be created.
+    /// The write-ahead log of an earlier ledger exists where a new ledger was to be created.
     #[error(
         "{} belongs to an earlier slashing ledger, and may hold the last it signed: keep both in one other place before a \
          new ledger is made", .path.display()
@@ -52,7 +52,7 @@ pub enum Error {
     NotALedger {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why the file is not a ledger.
         what: String,
     },
     /// The ledger is damaged.
@@ -64,7 +64,7 @@ pub enum Error {
     LedgerCorrupt {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         what: String,
     },
     /// The ledger was copied or restored without its write-ahead log.
@@ -76,7 +76,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// The ledger's log cannot be read, because its disk is mounted read-only.
+    /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only.
     #[error(
         "the slashing ledger {} was not closed, and its disk is mounted read-only: stop its node in order, or copy the ledger \
          with its log (the same name with -wal) to a disk that can be written to", .path.display()
@@ -93,12 +93,12 @@ pub enum Error {
     UnknownSchema {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's schema version.
         found: i32,
-        /// The version known here.
+        /// The latest schema version that this release knows.
         known: i32,
     },
-    /// The ledger is of another network.
+    /// The ledger belongs to another network.
     #[error(
         "the slashing ledger {} is of another network: its genesis_validators_root is {found}, this node's is \
          {expected}. Point the node at its own ledger", .path.display()
@@ -111,7 +111,7 @@ pub enum Error {
         /// The node's genesis validators root.
         expected: Root,
     },
-    /// The ledger is of another cluster.
+    /// The ledger belongs to another cluster.
     #[error(
         "the slashing ledger {} belongs to another cluster (lock {recorded}): it knows none of this lock's \
          validators. Point the node at its own ledger", .path.display()
@@ -119,10 +119,10 @@ pub enum Error {
     ForeignLock {
         /// The file.
         path: PathBuf,
-        /// Hash of the lock that last used it.
+        /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
-    /// The ledger belongs to the key shares of another lock, which stop signing.
+    /// The ledger belongs to the expiring key shares of another cluster lock.
     #[error(
         "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
          new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()
@@ -130,9 +130,9 @@ pub enum Error {
     OtherShares {
         /// The file.
         path: PathBuf,
-        /// Hash of the lock whose shares it speaks for.
+        /// The hash of the lock to whose key shares the ledger belongs.
         lock: Root,
-        /// Their last epoch.
+        /// The last epoch in which those key shares may sign.
         last: Epoch,
     },
     /// The ledger's disk failed.
@@ -140,10 +140,10 @@ pub enum Error {
     LedgerDisk {
         /// The file.
         path: PathBuf,
-        /// What SQLite says.
+        /// SQLite's error.
         cause: rusqlite::Error,
     },
-    /// The ledger could not be written while it was opened.
+    /// A write failed while the ledger was being opened.
     #[error(transparent)]
     LedgerWrite(#[from] StoreError),
     /// A keystore cannot be used.
@@ -151,7 +151,7 @@ pub enum Error {
     Keystore {
         /// The keystore file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the keystore.
         fault: Box<KeystoreFault>,
     },
     /// A keystore without its password.
@@ -162,7 +162,7 @@ pub enum Error {
     NoPassword {
         /// The keystore.
         keystore: PathBuf,
-        /// The file that should hold its password.
+        /// The file in which the password was expected.
         password: PathBuf,
     },
     /// A password file that is not text.
@@ -170,10 +170,10 @@ pub enum Error {
     Password {
         /// The password file.
         path: PathBuf,
-        /// Why it is not text.
+        /// The decoding error.
         why: cluster::text::NotText,
     },
-    /// A password file that is too long to be one.
+    /// A password file is implausibly long.
     #[error("{} has more than {max_bytes} bytes: name a file that holds only the password", .path.display())]
     LongPassword {
         /// The file.
@@ -186,10 +186,10 @@ pub enum Error {
     Definitions {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// Why the file cannot be read.
         why: String,
     },
-    /// A validator client has a keystore switched off.
+    /// A keystore is disabled in Lighthouse's `validator_definitions.yml`.
     #[error("{} is disabled in validator_definitions.yml, so its key may sign elsewhere. Leave it disabled. To go on without this key, move the \
          keystore away. To use it, make sure that it signs nowhere, and copy it with its password into a directory of its own, as \
          keystore-0.json and keystore-0.txt", path.display())]
@@ -214,12 +214,12 @@ pub enum Error {
         /// The limit.
         most: usize,
     },
-    /// The keystores of a directory cannot be encrypted anew.
+    /// The keystores of a directory cannot be re-encrypted.
     #[error("cannot convert the keystores in {}: {why}", .directory.display())]
     Conversion {
         /// The directory.
         directory: PathBuf,
-        /// Why not, and what to do.
+        /// The reason, and what the operator can do.
         why: &'static str,
     },
     /// A keystore of another cluster.
@@ -228,7 +228,7 @@ pub enum Error {
         /// The keystore.
         path: PathBuf,
     },
-    /// Nothing has the key shares that a command needs.
+    /// Neither the keystores nor the remote signers have a key share that a command needs.
     #[error(
         "there is no key share of validator {key}{} in {places}. {}Name this node's keystores with --validator-keys-dir, or its \
          remote signer with --web3signer-url",
@@ -236,24 +236,24 @@ pub enum Error {
         .causes.iter().map(|cause| format!("{cause}. ")).collect::<String>()
     )]
     MissingShares {
-        /// The first validator without one.
+        /// The first validator without a key share.
         key: GroupKey,
-        /// How many others lack one.
+        /// How many other validators lack a key share.
         others: usize,
-        /// Where they were looked for.
+        /// The keystore directories and signers that were searched.
         places: String,
-        /// The first things that went wrong there.
+        /// The first few errors that occurred during the search.
         causes: Vec<String>,
     },
     /// A command names no validator.
     #[error("there is nothing to sign: name a validator")]
     NothingToSign,
-    /// It is not clear which node is meant.
+    /// The key shares that were found belong to several nodes, so it is unclear which node should sign.
     #[error(
         "there are shares of several nodes in {places}: name those of one with --validator-keys-dir or --web3signer-url"
     )]
     SeveralNodes {
-        /// Where they are.
+        /// The keystore directories and signers that hold the shares.
         places: String,
     },
     /// The keystores lack a share that a change of the cluster needs.
@@ -262,19 +262,19 @@ pub enum Error {
         /// The validator.
         key: GroupKey,
     },
-    /// The secret shares are needed, and cannot be had.
+    /// An operation needs the secret key shares, but only a remote signer has them.
     #[error(
         "{purpose} needs the key shares themselves, and a remote signer never hands them out. Copy this node's keystores from the \
          signer or from a backup to this machine, and name them with --validator-keys-dir"
     )]
     SharesAreRemote {
-        /// What needs them.
+        /// The operation that needs the shares.
         purpose: &'static str,
     },
     /// A command's message was not signed.
     #[error(transparent)]
     NotSigned(#[from] SignerError),
-    /// A key share of no validator of the lock, or of another node.
+    /// A key is not one of this node's shares in the cluster lock.
     #[error(
         "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"
     )]
@@ -294,9 +294,9 @@ pub enum Error {
     /// A remote signer's address or certificates cannot be used.
     #[error("cannot use the remote signer {signer}: {why}")]
     RemoteSigner {
-        /// Its address, without credentials.
+        /// The signer's URL, without credentials.
         signer: String,
-        /// Why not, and what to do.
+        /// The reason, and what the operator can do.
         why: String,
     },
     /// An error about the content of a file.
@@ -304,7 +304,7 @@ pub enum Error {
     InFile {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file's content.
         why: Box<Error>,
     },
     /// A ceremony's journal cannot be used.
@@ -312,7 +312,7 @@ pub enum Error {
     Journal {
         /// The journal.
         path: PathBuf,
-        /// Why not.
+        /// Why the journal cannot be used.
         what: String,
     },
     /// A file could not be read or written.
@@ -320,14 +320,14 @@ pub enum Error {
     Io {
         /// The file.
         path: PathBuf,
-        /// What was tried.
+        /// The action that failed, as a verb.
         action: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         cause: io::Error,
     },
 }
 
-/// What to do when the system refuses a file, if its reason tells.
+/// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
 pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
         io::ErrorKind::PermissionDenied => {
@@ -344,7 +344,7 @@ pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     })
 }
 
-/// What to do when SQLite cannot use its file.
+/// Returns advice for the operator when SQLite cannot use its file.
 pub(crate) fn database_remedy(cause: &rusqlite::Error) -> &'static str {
     match cause.sqlite_error_code() {
         Some(ErrorCode::DiskFull) => "Make room on the disk",

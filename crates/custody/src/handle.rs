@@ -1,4 +1,4 @@
-//! All that a running node has of its ledger and its key shares. They may be in another process.
+//! A running node's only access to its ledger and its key shares, which may be in another process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::signer_error::SignerError;
 
 type Ask = dyn Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync;
 
-/// The handle of a node's custody, which trusts no caller. Clones share it.
+/// A handle that sends requests to a node's [`Custody`](crate::Custody), which checks every request. Clones share the connection.
 #[derive(Clone)]
 pub struct CustodyHandle {
     pub(crate) ask: Arc<Ask>,
@@ -26,7 +26,7 @@ pub struct CustodyHandle {
 }
 
 impl CustodyHandle {
-    /// The handle of a custody on this chain. `ask` carries a request to [`Custody::answer`](crate::Custody::answer).
+    /// Creates a handle for the chain `spec`. `ask` must deliver each request to [`Custody::answer`](crate::Custody::answer).
     pub fn through(
         ask: impl Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync + 'static,
         spec: Arc<Spec>,
@@ -34,34 +34,39 @@ impl CustodyHandle {
         CustodyHandle { ask: Arc::new(ask), spec: Arc::new(spec.into()) }
     }
 
-    /// Signs messages of duties, and returns a result for each. A block or an attestation is signed only if the ledger's file has it on
-    /// record, and nothing that needs the operator's consent.
+    /// Signs the messages of duties, and returns one result per message.
+    ///
+    /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
+    /// refused.
     pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<Made, SignerError>> {
         let mut results: Vec<_> =
             messages.iter().map(|(key, _)| Err(SignerError::NoShare { key: *key })).collect();
         let Some(spec) = self.spec.get() else { return results };
         let messages = OrderedMessage::all(messages, spec);
-        // Equal messages are signed together, which takes a small part of the time. A block's bare root has the signing root of its block.
-        let mut groups: BTreeMap<(Root, bool), (Option<Bare>, Vec<usize>)> = BTreeMap::new();
-        for (place, message) in messages.iter().enumerate() {
-            let group = groups.entry((message.signing_root(), message.item().is_some()));
+        // Group equal messages, because signing them together is much faster. A block's bare root has the same signing root as the block,
+        // so the key also says whether the ledger can permit the message.
+        let mut by_root: BTreeMap<(Root, bool), (Option<Bare>, Vec<usize>)> = BTreeMap::new();
+        for (position, message) in messages.iter().enumerate() {
+            let group = by_root.entry((message.signing_root(), message.item().is_some()));
             match group.or_insert_with(|| (Bare::of(message.message(), spec), Vec::new())) {
-                (Some(_), places) => places.push(place),
-                (None, _) => results[place] = Err(SignerError::NotPermitted { key: message.key() }),
+                (Some(_), positions) => positions.push(position),
+                (None, _) => results[position] = Err(SignerError::NotPermitted { key: message.key() }),
             }
         }
-        let groups: Vec<_> = groups
-            .into_iter()
-            .filter_map(|((root, _), (bare, places))| Some((root, bare?, places)))
-            .collect();
-        let keys = |places: &[usize]| places.iter().map(|place| messages[*place].key()).collect();
-        let wanted = groups.iter().map(|(_, bare, places)| (*bare, keys(places))).collect();
+        let mut groups = Vec::new();
+        let mut wanted = Vec::new();
+        for ((root, _), (bare, positions)) in by_root {
+            let Some(bare) = bare else { continue };
+            let keys = positions.iter().map(|position| messages[*position].key()).collect();
+            wanted.push((bare, keys));
+            groups.push((root, positions));
+        }
         let Some(Answer::Signed(signed)) = (self.ask)(Request::Sign(wanted)).await else { return results };
-        for ((root, _, places), Signatures { hashed, each }) in groups.into_iter().zip(signed) {
+        for ((root, positions), Signatures { hashed, each }) in groups.into_iter().zip(signed) {
             let message = hashed.map(|Point(point)| Arc::new((root, HashedMessage::from_point(point))));
-            for (place, result) in places.into_iter().zip(each) {
-                let key = messages[place].key();
-                results[place] = match (result, message.clone()) {
+            for (position, result) in positions.into_iter().zip(each) {
+                let key = messages[position].key();
+                results[position] = match (result, message.clone()) {
                     (Ok(Point(signature)), Some(message)) => {
                         Ok(Made { key, bytes: SignatureBytes(signature.to_bytes()), signature, message })
                     }
@@ -73,7 +78,7 @@ impl CustodyHandle {
         results
     }
 
-    /// Checks a request without recording anything: for each item, what the ledger would answer now.
+    /// Returns what the ledger would answer now for each item of the request, without recording anything.
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Refusal>> {
         let items = request.items.len();
         match (self.ask)(Request::Check(request)).await {
@@ -82,11 +87,11 @@ impl CustodyHandle {
         }
     }
 
-    /// Records a request and permits it.
+    /// Asks the ledger to check and record a request, and returns the ledger's permit.
     ///
     /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed, and nothing is permitted. Single items that
-    /// must not be signed are no error: see [`Permit::refused`].
+    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an error,
+    /// but is listed in [`Permit::refused`].
     pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Refusal> {
         match (self.ask)(Request::Permit(request)).await {
             Some(Answer::Permit(permit)) => permit,
@@ -94,7 +99,7 @@ impl CustodyHandle {
         }
     }
 
-    /// Lets the items be signed that are on record in the ledger's file, and leaves out the others.
+    /// Returns a signing permit for those items of the request that the ledger has already recorded on disk.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
@@ -107,18 +112,19 @@ impl CustodyHandle {
         }
     }
 
-    /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
-    /// beacon node counts only until the next response.
+    /// Replaces the set of slashed validators, for which the ledger permits nothing. Replacing the set means that a beacon node's wrong
+    /// report has an effect only until the next report.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         (self.ask)(Request::SetSlashed(validators)).await;
     }
 
-    /// Lets the key shares end with this epoch. Neither a command nor a failed disk takes that back.
+    /// Sets the last epoch in which the key shares may sign. Neither a ceremony's command nor a disk failure can undo this limit.
     pub async fn expire(&self, last: Epoch) {
         (self.ask)(Request::Expire(last)).await;
     }
 
-    /// Raises the ledger to what peers have seen of this node, but at most an epoch beyond the present. Returns the validators for which it held less.
+    /// Raises the ledger's lower bounds to the signatures that peers have seen from this node, but at most to one epoch after the present.
+    /// Returns the validators for which the ledger was behind.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -140,7 +146,7 @@ impl CustodyHandle {
         }
     }
 
-    /// Deletes records that are no longer needed. To be called when little else is done.
+    /// Deletes the ledger's records that are no longer needed. Call this when the node is idle, because permits wait meanwhile.
     pub async fn compact(&self) {
         (self.ask)(Request::Compact).await;
     }

@@ -1,7 +1,7 @@
-//! The handover from old key shares to new ones (docs/decisions/0013): what a ceremony asks of the ledger of the old
-//! shares, and the signing history with which the new shares begin.
+//! The handover from old key shares to new shares (docs/decisions/0013). This module has a ceremony's commands for the old shares' ledger,
+//! and the signing history with which the new shares begin.
 //!
-//! Every command may be repeated. A caller that got no reply cannot know whether the ledger made its promise.
+//! Every command may be repeated, because a caller that got no reply cannot know whether the command took effect.
 
 use cluster::GroupKey;
 use eth::Epoch;
@@ -16,7 +16,7 @@ use crate::epoch_clock::EpochClock;
 pub enum Command {
     /// Confirm that no handover is promised.
     Unchanged,
-    /// Report the latest epoch that it may have signed in.
+    /// Report the latest epoch in which the old shares may have signed.
     SignedUpTo,
     /// Promise to sign nothing after this epoch.
     Promise(Epoch),
@@ -28,11 +28,11 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
-    /// It may have signed up to this epoch.
+    /// The old shares may have signed up to this epoch.
     SignedUpTo(Epoch),
-    /// Done, and durable.
+    /// The command has succeeded, and any change is on disk.
     Done,
-    /// No promise: it has already signed in this later epoch.
+    /// The ledger cannot make the promise, because the shares have already signed in this later epoch.
     Late(Epoch),
     /// The command was refused, for this reason.
     Refused(String),
@@ -41,7 +41,7 @@ pub enum Reply {
 /// Executes a command on the ledger.
 ///
 /// # Errors
-/// No chain reaches the epoch; or the store fails, or has failed before.
+/// The epoch is too large for any chain, or the store fails or has failed before.
 pub fn execute<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -67,7 +67,9 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command on a ledger whose key shares have a proven end. That end stays, and it is no promise that nothing later was signed.
+/// Executes a command on a ledger whose key shares already have a proven last epoch.
+///
+/// `Release` does not remove that limit. `Promise` still checks the history, because the shares may have signed before the limit was known.
 pub(crate) fn execute_after_end<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -81,8 +83,10 @@ pub(crate) fn execute_after_end<S: Store>(
     }
 }
 
-/// A ceremony checks this before its own promise, so an existing promise belongs to another ceremony. Two changes of one lock
-/// would make two sets of new shares that do not know of each other.
+/// Refuses if the ledger has already promised a handover.
+///
+/// A ceremony checks this before it makes its own promise, so an existing promise belongs to another ceremony. Two ceremonies for one lock
+/// would make two sets of new shares, whose ledgers could not protect against each other.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
@@ -94,8 +98,10 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// The signing history with which new key shares begin. With it they sign no attestation with a source before `last - 1` or a
-/// target up to `last`, and no block up to the last slot of `last`. It names no network: the first start fills that in.
+/// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.
+///
+/// The history forbids attestations with a source before `last - 1` or a target up to `last`, and blocks up to the end of `last`. The
+/// history names no network, which the node's first start fills in.
 pub fn initial_history(
     validators: impl IntoIterator<Item = GroupKey>,
     last: Epoch,

@@ -1,4 +1,5 @@
-//! The secret part of a ceremony: its seed, its state and the new key shares. The caller brings the messages, and gets what is to be sent.
+//! Holds the secrets of a key ceremony: its seed, its state and the new key shares. The caller passes in received messages, and gets the
+//! messages to send.
 
 use std::path::Path;
 
@@ -18,8 +19,9 @@ pub struct KeyCeremony {
 }
 
 impl KeyCeremony {
-    /// Begins a ceremony, or opens its journal. Returns the entries that the caller has recorded, whose inputs it has to
-    /// [`step`](KeyCeremony::step) through again. `None` if the seed is damaged.
+    /// Begins a ceremony, or reopens it from its journal. Returns `None` if the journal's seed is damaged.
+    ///
+    /// Also returns the recorded entries, whose inputs the caller must replay with [`step`](KeyCeremony::step).
     ///
     /// # Errors
     /// The journal belongs to another ceremony or node, is damaged or in use, or the disk fails.
@@ -43,13 +45,13 @@ impl KeyCeremony {
         Ok(Some((KeyCeremony { ceremony, journal, new_shares: NodeShares::default() }, entries.collect())))
     }
 
-    /// Whether a ceremony has begun under this passphrase, and so cannot go on without it.
+    /// Whether the ceremony's journal was encrypted with this passphrase, so that the ceremony cannot resume without it.
     pub fn needs(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
         let opens = |passphrase| CeremonyJournal::open(journal, key, passphrase, ceremony).is_ok();
         journal.exists() && opens(Some(passphrase)) && !opens(None)
     }
 
-    /// Writes entries to the journal, all or none. The caller does so before it steps through their inputs.
+    /// Writes entries to the journal atomically. The caller must record each input before passing it to `step`.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -57,16 +59,18 @@ impl KeyCeremony {
         self.journal.append(entries)
     }
 
-    /// As [`Ceremony::step`]. An [`Output::Store`] comes without the shares, which [`new_shares`](KeyCeremony::new_shares) has then.
+    /// Works like [`Ceremony::step`], but removes the key shares from an [`Output::Store`]. [`new_shares`](KeyCeremony::new_shares) returns
+    /// them instead.
     pub fn step(&mut self, input: Input, out: &mut Vec<Output>) {
         self.keeping_shares(out, |ceremony, out| ceremony.step(input, out));
     }
 
-    /// As [`Ceremony::resume`], and likewise without the shares.
+    /// Works like [`Ceremony::resume`], but removes the key shares from an [`Output::Store`].
     pub fn resume(&mut self, out: &mut Vec<Output>) {
         self.keeping_shares(out, |ceremony, out| ceremony.resume(out));
     }
 
+    /// Runs `work` on the ceremony, and moves any new key shares from its outputs into `self.new_shares`.
     fn keeping_shares(&mut self, out: &mut Vec<Output>, work: impl FnOnce(&mut Ceremony, &mut Vec<Output>)) {
         let mut produced = Vec::new();
         work(&mut self.ceremony, &mut produced);
@@ -78,12 +82,12 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// The shares that the latest [`Output::Store`] is about.
+    /// Returns the key shares that were removed from the latest [`Output::Store`].
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }
 
-    /// This node's shares, if another operator's finished lock verifies and contains them.
+    /// Returns this node's key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
     pub fn shares_in(&self, lock: &Lock) -> Option<NodeShares> {
         // Older locks have no signatures of nodes, so they do not prove that the other operators have their shares.
         if lock.definition.version < FormatVersion::V1_7 {
@@ -93,7 +97,7 @@ impl KeyCeremony {
         self.ceremony.shares_of(lock).map(NodeShares::from)
     }
 
-    /// The stage, and for whom it waits.
+    /// Returns the current stage, and the operators that the ceremony is waiting for.
     pub fn waiting(&self) -> Waiting {
         self.ceremony.waiting()
     }
@@ -103,22 +107,22 @@ impl KeyCeremony {
         self.ceremony.lock()
     }
 
-    /// Whether this operator leaves the cluster: it helps to make the new shares and gets none.
+    /// Whether this operator is leaving the cluster. A leaving operator helps to make the new shares, but receives no share.
     pub fn is_leaving(&self) -> bool {
         self.ceremony.is_leaving()
     }
 
-    /// The last epoch of the old shares, if the new ones replace any.
+    /// Returns the last epoch in which the old shares may sign, if this ceremony replaces shares.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.ceremony.last_old_epoch()
     }
 
-    /// Whether this node has signed the lock, so that another operator may have keys.
+    /// Whether this node has signed the lock, so that another operator may already have a complete lock.
     pub fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }
 
-    /// Ends the ceremony for good.
+    /// Deletes the journal, after which the ceremony cannot be resumed.
     ///
     /// # Errors
     /// The journal cannot be deleted.

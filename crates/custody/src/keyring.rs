@@ -18,47 +18,48 @@ use crate::{Error, OrderedMessage, Signer, SignerError, SigningOrder, SigningPer
 /// The result for each message of an order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
-/// The key shares of one node, by the validator they belong to. They may be added while others sign already.
+/// The key shares of one node, by validator. A share can be added while the keyring is already signing with other shares.
 pub struct Keyring {
     validators: Lookup,
     secrets: RwLock<Secrets>,
-    /// The validators whose whole keys it was made of. A node's keyring has none.
+    /// The validators whose whole keys this keyring holds. This set is empty in a node's keyring.
     whole_keys: BTreeSet<GroupKey>,
 }
 
-/// A signature that a keyring has just made, with the points that it has computed for it. Nothing of it is secret.
+/// A partial signature that a keyring has made, with the curve points computed along the way. No field is secret.
 #[derive(Debug)]
 pub struct Made {
     /// The validator.
     pub key: GroupKey,
     /// The signature.
     pub bytes: SignatureBytes,
-    /// Its point.
+    /// The signature as a decoded curve point.
     pub signature: Signature,
-    /// The signing root and its point.
+    /// The signing root, and that root hashed to the curve.
     pub message: Arc<(Root, HashedMessage)>,
 }
 
 /// Secrets in memory that is neither swapped to disk nor written into core dumps, where the system allows that.
 struct Secrets {
-    /// Ends before the memory is freed: only memory that is still there can be unlocked.
+    /// Keeps the memory of `keys` from being swapped. This field must be declared before `keys`, so that the memory is unlocked before it
+    /// is freed.
     _locked: Option<region::LockGuard>,
-    /// Never grows beyond its first capacity, so that it stays where it is.
+    /// The secret keys. This vector never grows beyond its initial capacity, so the keys never move out of the locked memory.
     keys: Vec<SecretKey>,
     positions: BTreeMap<GroupKey, usize>,
 }
 
 impl Drop for Secrets {
     fn drop(&mut self) {
-        // Each erases itself, while the memory is locked.
+        // Drop the keys now, so that they erase themselves while their memory is still locked.
         self.keys.clear();
     }
 }
 
 impl Secrets {
-    /// Room for so many secrets.
+    /// Allocates room for the secrets of `validators` validators, and protects that memory from swapping and core dumps.
     fn with_capacity(validators: usize) -> Secrets {
-        // No memory at all cannot be locked.
+        // Reserve at least one entry, because an empty memory region cannot be locked.
         let keys: Vec<SecretKey> = Vec::with_capacity(validators.max(1));
         let bytes = keys.capacity() * size_of::<SecretKey>();
         #[cfg(target_os = "linux")]
@@ -93,7 +94,7 @@ impl Secrets {
     }
 }
 
-/// Leaves the pages of this memory out of core dumps, also of those that a debugger makes.
+/// Excludes the pages of this memory from core dumps, including the dumps that a debugger makes.
 #[cfg(target_os = "linux")]
 fn leave_out_of_dumps(start: *const u8, bytes: usize) -> std::io::Result<()> {
     let page = region::page::floor(start);
@@ -112,20 +113,25 @@ impl Keyring {
         Keyring { validators, secrets, whole_keys: BTreeSet::new() }
     }
 
-    /// A keyring of whole keys, each its own validator's.
+    /// Creates a keyring that holds validators' whole keys instead of shares.
     pub fn of_whole_keys(secrets: impl IntoIterator<Item = SecretKey>) -> Keyring {
-        let keyed = |secret: SecretKey| (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), secret);
-        let secrets: BTreeMap<_, _> = secrets.into_iter().map(keyed).collect();
+        let with_public_key =
+            |secret: SecretKey| (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), secret);
+        let secrets: BTreeMap<_, _> = secrets.into_iter().map(with_public_key).collect();
         let validators: Vec<_> = secrets.keys().map(|key| (*key, ShareKey(key.0))).collect();
         let keyring = Keyring { whole_keys: secrets.keys().copied().collect(), ..Keyring::new(&validators) };
         let mut held = keyring.secrets.write();
-        secrets.into_iter().for_each(|(key, secret)| held.insert(key, secret));
+        for (key, secret) in secrets {
+            held.insert(key, secret);
+        }
         drop(held);
         keyring
     }
 
-    /// Takes the word of any ledger for the validators whose whole keys are here, as the validator client of a test network does. Whoever
-    /// has a whole key can sign without a permit anyway. Grants for all other validators are left out.
+    /// Turns any ledger's permit into a signing permit, but only for the validators whose whole keys are in this keyring.
+    ///
+    /// The validator client of a test network uses this function. It weakens nothing, because the holder of a whole key can sign without a
+    /// permit anyway.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }
@@ -133,14 +139,14 @@ impl Keyring {
     /// Adds a secret, and returns the validator it belongs to.
     ///
     /// # Errors
-    /// It is no share of this node ([`Error::UnknownShare`]), or a validator's whole key ([`Error::WholeKey`]).
+    /// The secret is not a share of this node ([`Error::UnknownShare`]), or is a validator's whole key ([`Error::WholeKey`]).
     pub fn add(&self, secret: SecretKey) -> Result<GroupKey, Error> {
         let key = self.validator_of(&PublicKeyBytes(secret.public_key().to_bytes()))?;
         self.secrets.write().insert(key, secret);
         Ok(key)
     }
 
-    /// The validator to whose share this public key belongs.
+    /// Returns the validator whose key share has this public key.
     ///
     /// # Errors
     /// As [`add`](Keyring::add).
@@ -148,13 +154,16 @@ impl Keyring {
         self.validators.validator_of(share)
     }
 
-    /// Validators of which there is no share.
+    /// Returns the validators whose key shares have not been added.
     pub fn missing(&self) -> Vec<GroupKey> {
         let secrets = self.secrets.read();
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
-    /// Signs one root on this thread. Returns its point unless nothing is signed, and for each validator the signature, if its share is here.
+    /// Signs `root` with the share of each validator in `keys`, on the calling thread.
+    ///
+    /// Returns the root hashed to the curve, unless nothing was signed. Also returns one signature per validator, or `None` where the share
+    /// is missing.
     pub(crate) fn sign_root<'a>(
         &self,
         root: Root,
@@ -163,26 +172,34 @@ impl Keyring {
         let secrets = self.secrets.read();
         let wanted: Vec<Option<&SecretKey>> = keys.map(|key| secrets.get(key)).collect();
         let held: Vec<&SecretKey> = wanted.iter().flatten().copied().collect();
-        // Hashing to the curve is slow, and is of no use without a share.
-        let hashed = if held.is_empty() { None } else { Some(HashedMessage::new(root.as_bytes())) };
-        let mut made = hashed.map(|hashed| hashed.sign_with_all(held.into_iter())).into_iter().flatten();
-        (hashed, wanted.iter().map(|secret| secret.and_then(|_| made.next())).collect())
+        // Hashing to the curve is slow, so skip it if there is no share to sign with.
+        if held.is_empty() {
+            return (None, vec![None; wanted.len()]);
+        }
+        let hashed = HashedMessage::new(root.as_bytes());
+        let mut signatures = hashed.sign_with_all(held.into_iter()).into_iter();
+        let mut results = Vec::with_capacity(wanted.len());
+        for secret in wanted {
+            results.push(if secret.is_some() { signatures.next() } else { None });
+        }
+        (Some(hashed), results)
     }
 
-    /// Equal messages are signed together wherever they stand in the list, which takes a small part of the time.
+    /// Signs the messages, and returns one result per message. Messages with the same signing root are signed together, which is much
+    /// faster.
     fn sign_all(&self, messages: &[OrderedMessage]) -> Signatures {
         let mut results: Signatures =
             messages.iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect();
         let mut by_root: BTreeMap<Root, Vec<(usize, GroupKey)>> = BTreeMap::new();
-        for (place, message) in messages.iter().enumerate() {
-            by_root.entry(message.signing_root()).or_default().push((place, message.key()));
+        for (position, message) in messages.iter().enumerate() {
+            by_root.entry(message.signing_root()).or_default().push((position, message.key()));
         }
         for (root, signers) in by_root {
-            let (_, made) = self.sign_root(root, signers.iter().map(|(_, key)| key));
-            for ((place, _), signature) in
-                signers.iter().zip(made).filter_map(|(signer, made)| Some((signer, made?)))
-            {
-                results[*place] = Ok(SignatureBytes(signature.to_bytes()));
+            let (_, signatures) = self.sign_root(root, signers.iter().map(|(_, key)| key));
+            for ((position, _), signature) in signers.iter().zip(signatures) {
+                if let Some(signature) = signature {
+                    results[*position] = Ok(SignatureBytes(signature.to_bytes()));
+                }
             }
         }
         results
@@ -200,7 +217,7 @@ impl Signer for Arc<Keyring> {
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
         let keyring = Arc::clone(self);
-        // An order holds only what its proof allows.
+        // No check is needed here: a `SigningOrder` holds only messages that have the permit or the consent that they need.
         let work = move || keyring.sign_all(order.messages());
         Box::pin(async { tokio::task::spawn_blocking(work).await.expect("signing does not panic") })
     }

@@ -1,7 +1,7 @@
 //! EIP-2335 keystores: a BLS secret, encrypted under a password.
 //!
-//! A keystore comes from anywhere, so everything in it is checked before it costs memory or time: the key derivation
-//! may not be asked for more than a few times what the EIP's own examples ask.
+//! A keystore is untrusted input, so its parameters are checked before they cost memory or time. The cost of the key derivation is limited
+//! to a multiple of the cost of the EIP's own examples.
 
 mod conversion;
 mod crypto;
@@ -28,10 +28,10 @@ pub use directory::{
 pub use passphrase::Passphrase;
 pub use writing::{write_directory, write_directory_unless};
 
-/// Bytes a keystore file may have; real ones have less than 2 KiB.
+/// The size limit of a keystore file. Real keystores have less than 2 KiB.
 const MAX_JSON_BYTES: usize = 64 * 1024;
 
-/// The derivation path written for key shares: shares derive from no seed, and readers demand a path.
+/// The derivation path in a key share's keystore. Shares are not derived from a seed, but other programs require the field.
 const SHARE_PATH: &str = "m/12381/3600/0/0/0";
 
 /// An encrypted secret key.
@@ -40,12 +40,12 @@ pub struct Keystore {
     json: Json,
 }
 
-/// How costly guessing the password is made.
+/// The key derivation function of a new keystore, which determines how costly it is to guess the password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection {
     /// PBKDF2 with 2^18 rounds (some 30 ms), as Charon writes it.
     Pbkdf2,
-    /// The same, with one random password and salt for all keystores of a directory, which then open in the time of one.
+    /// PBKDF2 with one random password and salt for all keystores of a directory. Opening all of them then takes a single key derivation.
     Pbkdf2Together,
     /// scrypt with n = 2^18 (some 0.8 s and 256 MiB).
     Scrypt,
@@ -53,7 +53,7 @@ pub enum Protection {
     Insecure,
 }
 
-/// Why a keystore cannot be used: the file's fault, or the password's.
+/// Why a keystore cannot be used. Either the file or the password is at fault.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeystoreFault {
     /// Not the JSON of a keystore.
@@ -62,13 +62,13 @@ pub enum KeystoreFault {
     /// A version, function or parameter that the EIP does not have.
     #[error("{0} is not supported")]
     Unsupported(String),
-    /// Opening it would take unreasonable memory or time.
+    /// Decrypting the keystore would take unreasonable memory or time.
     #[error("its key derivation asks for too much ({0}): such a file may be meant to exhaust this machine")]
     TooCostly(String),
     /// The checksum does not match.
     #[error("the password is wrong, or the file is damaged")]
     WrongPassword,
-    /// The same, with a password file that looks as if more was saved than was meant.
+    /// The checksum does not match, and the password begins or ends with whitespace that may be unintended.
     #[error(
         "the password is wrong, or the file is damaged. The password file begins or ends with a space, which counts: take it \
          away unless the password has one"
@@ -77,10 +77,10 @@ pub enum KeystoreFault {
     /// There is nothing in the password file.
     #[error("its password file is empty: put the password into it")]
     NoPassword,
-    /// What was decrypted is no BLS secret key.
+    /// The decrypted bytes are not a BLS secret key.
     #[error("it does not hold a BLS secret key")]
     NotAKey,
-    /// What was decrypted is not the key that the file declares.
+    /// The decrypted key does not match the public key that the file declares.
     #[error("it declares the public key {declared} but holds the secret of {actual}")]
     OtherKey {
         /// The `pubkey` field.
@@ -135,7 +135,7 @@ impl Keystore {
     /// [`memory_bytes`](Keystore::memory_bytes).
     ///
     /// # Errors
-    /// The password is wrong or the file damaged; or it holds no BLS secret key, or another than it declares.
+    /// The password is wrong, the file is damaged, or the decrypted bytes are not the secret of the declared public key.
     pub fn decrypt(&self, password: &str) -> Result<SecretKey, KeystoreFault> {
         self.decrypt_with(&Derived::new(self.json.crypto.kdf.clone(), password)?)
     }

@@ -1,8 +1,7 @@
 //! The ledger's file: an SQLite database for one process, with one sync for each commit.
 //!
-//! Permits must survive a power loss, so a commit returns only after its write-ahead log is synced (`journal_mode=WAL`,
-//! `synchronous=FULL`). Only this node's intact ledger opens; errors say what to do about any other file. An empty ledger is only
-//! created on request.
+//! Permits must survive a power loss, so a commit returns only after the write-ahead log is synced (`journal_mode=WAL`,
+//! `synchronous=FULL`). A file opens only if it is this node's ledger and is intact. An empty ledger is created only on explicit request.
 
 mod access;
 mod digest;
@@ -28,21 +27,22 @@ use schema::{floors_of, root_of, sql_number};
 
 use crate::Error;
 
-/// The owner of a ledger.
+/// The network and the cluster that a ledger belongs to.
 #[derive(Clone, Debug)]
 pub struct Owner {
     /// The network.
     pub genesis_validators_root: Root,
-    /// Hash of the node's cluster lock. It is recorded, but not part of the history: new key shares change the lock.
+    /// The hash of the node's cluster lock. The ledger stores this hash, but keeps its history when a change of the cluster replaces the
+    /// lock.
     pub lock_hash: Root,
     /// The lock's validators.
     pub validators: Vec<GroupKey>,
 }
 
-/// A ledger file, open and locked for as long as this lives.
+/// An open ledger file, which stays locked until this value is dropped.
 ///
-/// It blocks while it waits for the disk. After a failed commit it refuses everything. Drop it and reopen the file, which checks and
-/// syncs what has reached the disk.
+/// The methods block while they wait for the disk. After a failed commit, the store refuses all operations. To recover, drop the store and
+/// reopen the file, which checks and syncs whatever has reached the disk.
 #[derive(Debug)]
 pub struct SqliteStore {
     connection: Connection,
@@ -57,7 +57,7 @@ pub struct SqliteStore {
     added: Vec<GroupKey>,
     previous_lock: Option<Root>,
     is_broken: bool,
-    /// Released last, after SQLite has closed the file. None on a read-only disk.
+    /// The lock file, or `None` on a read-only disk. This field comes last, so that the lock is released after SQLite has closed the file.
     lock: Option<Lock>,
 }
 
@@ -75,8 +75,8 @@ impl SqliteStore {
     /// Adds validators of the owner that the file does not know.
     ///
     /// # Errors
-    /// The file is missing or not an intact ledger. It is of another network, cluster or release, or belongs to the key shares of
-    /// another lock ([`Error::OtherShares`]). Or another process has it open, or the disk fails.
+    /// The file is missing, is not an intact ledger, or belongs to another network, cluster or release. Also fails if the ledger belongs to
+    /// the key shares of another lock ([`Error::OtherShares`]), another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
     }
@@ -84,7 +84,7 @@ impl SqliteStore {
     /// Opens the ledger, or creates it if there is none. The caller decides when this is allowed.
     ///
     /// # Errors
-    /// Those of [`open`](SqliteStore::open) for an existing file, and of [`create`](SqliteStore::create) for a new one.
+    /// The errors of [`open`](SqliteStore::open) for an existing file, and of [`create`](SqliteStore::create) for a new file.
     pub fn open_or_create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         if path.try_exists().map_err(|error| Error::io(path, "look for", error))? {
             SqliteStore::open(path, owner)
@@ -96,15 +96,15 @@ impl SqliteStore {
     /// Opens a ledger of any owner, to export or show it. Its disk may be mounted read-only.
     ///
     /// # Errors
-    /// Those of [`open`](SqliteStore::open) that do not concern the owner.
+    /// The errors of [`open`](SqliteStore::open), except for those about the owner.
     pub fn open_unowned(path: &Path) -> Result<SqliteStore, Error> {
         open::open(path, None)
     }
 
-    /// Reads and checks a copy of the ledger in memory. It writes nothing, and a node may have the file open.
+    /// Copies the ledger into memory, checks the copy and returns its contents. Writes nothing, and works while a node has the file open.
     ///
     /// # Errors
-    /// Those of [`open`](SqliteStore::open) that concern what the file holds.
+    /// The errors of [`open`](SqliteStore::open) that concern the file's content.
     pub fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
         open::examine(path, owner)
     }
@@ -112,14 +112,14 @@ impl SqliteStore {
     /// Checks that no file is in the way of a new ledger.
     ///
     /// # Errors
-    /// Those of [`create`](SqliteStore::create) for such a file.
+    /// A ledger or a write-ahead log already exists at `path`.
     pub fn require_room(path: &Path) -> Result<(), Error> {
         open::require_room(path)
     }
 
     /// Whether a process has the ledger open now.
     pub fn is_in_use(path: &Path) -> bool {
-        // The lock file lies beside the ledger itself, not beside a link.
+        // Resolve links, because the lock file is beside the real ledger file.
         let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
         access::beside(path, ".lock").exists() && matches!(Lock::take(path), Err(Error::LedgerInUse { .. }))
     }
@@ -129,7 +129,7 @@ impl SqliteStore {
         &self.path
     }
 
-    /// Hash of the lock that last used the ledger.
+    /// Returns the hash of the cluster lock that last used the ledger.
     pub fn lock_hash(&self) -> Root {
         self.lock_hash
     }
@@ -139,7 +139,7 @@ impl SqliteStore {
         &self.added
     }
 
-    /// The lock that was recorded before, if it was another one.
+    /// Returns the hash of the cluster lock that used the ledger before this opening, if the lock has changed.
     pub fn previous_lock(&self) -> Option<Root> {
         self.previous_lock
     }
@@ -152,7 +152,7 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Runs a change in one transaction. The store is broken until the change is durable, and stays broken after a failure.
+    /// Runs `change` in one transaction. If the transaction fails, the store stays marked as broken and refuses further operations.
     fn change(
         &mut self,
         change: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
@@ -167,6 +167,7 @@ impl SqliteStore {
         Ok(())
     }
 
+    /// Runs `change` and stores the updated digest in the same transaction.
     fn transact(
         &mut self,
         change: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
@@ -223,7 +224,8 @@ impl Drop for SqliteStore {
     }
 }
 
-/// The state in memory that a transaction changes together with the file. After a failure it is wrong, and the store is broken.
+/// The in-memory state that a transaction updates together with the file. A failed transaction leaves this state inconsistent, so the store
+/// is then marked as broken.
 struct State<'a> {
     digest: &'a mut Digest,
     validators: &'a mut BTreeMap<GroupKey, Validator>,
@@ -248,6 +250,7 @@ impl State<'_> {
         if validator.floor == *floor {
             return Ok(());
         }
+        // Toggling the old row removes it from the digest, and toggling the new row adds it.
         let [source, target, slot] = floors_of(floor)?;
         connection
             .prepare_cached(
@@ -288,11 +291,12 @@ impl State<'_> {
         Ok(())
     }
 
+    /// Deletes the records below their validators' floors, and removes the deleted rows from the digest.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {
-        let votes = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \
+        let delete_attestations = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \
                      AND source_epoch <= floor_source AND target_epoch < floor_target) \
                      RETURNING id, validator, source_epoch, target_epoch, signing_root";
-        let mut statement = connection.prepare_cached(votes)?;
+        let mut statement = connection.prepare_cached(delete_attestations)?;
         let mut rows = statement.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 4)?;
@@ -303,10 +307,10 @@ impl State<'_> {
             let signing_root = root.as_ref().map(Root::as_bytes);
             self.digest.toggle(Row::Attestation { id, validator, source, target, signing_root });
         }
-        let blocks = "DELETE FROM blocks WHERE slot < \
+        let delete_blocks = "DELETE FROM blocks WHERE slot < \
                       (SELECT floor_slot FROM validators WHERE validators.id = validator) \
                       RETURNING id, validator, slot, signing_root";
-        let mut statement = connection.prepare_cached(blocks)?;
+        let mut statement = connection.prepare_cached(delete_blocks)?;
         let mut rows = statement.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 3)?;
@@ -324,7 +328,7 @@ impl State<'_> {
     }
 }
 
-/// The ledger registers validators first, so an unknown one is a bug.
+/// Turns a missing validator into an error. The ledger registers each validator before use, so a missing validator is a bug.
 fn known<T>(validator: Option<T>) -> rusqlite::Result<T> {
     debug_assert!(validator.is_some(), "a batch names a validator that was never registered");
     validator.ok_or(rusqlite::Error::QueryReturnedNoRows)

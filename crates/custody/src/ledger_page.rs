@@ -1,4 +1,4 @@
-//! A page of the ledger's histories. A running node hands them out in pages, so that no permit waits for long behind an export.
+//! Exports the ledger's signing histories in pages. Paging keeps an export from delaying the permits of a running node.
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root};
@@ -7,36 +7,36 @@ use slashing::{
     Handover, Ledger, SignedAttestation, SignedBlock, Store, ValidatorHistory, VoteMark, Watermark,
 };
 
-/// The validators in a page.
+/// The number of validators per page.
 const VALIDATORS: usize = 100;
 
 /// How much of each validator's history is read. The names are those on the control socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Detail {
-    /// The highest epochs and slot. They forbid all that the whole history forbids.
+    /// Only the highest source epoch, target epoch and slot. These values forbid everything that the full history forbids.
     Highest,
-    /// All that the ledger keeps.
+    /// All records that the ledger keeps.
     All,
 }
 
-/// Names a page.
+/// A request for one page of signing histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PageRequest {
-    /// The last validator of the page before.
+    /// The last validator of the previous page, or `None` for the first page.
     pub after: Option<PublicKeyBytes>,
-    /// How much of each history it has.
+    /// How much of each history the page should include.
     pub detail: Detail,
 }
 
-/// Some validators' histories, and what holds for the whole ledger.
+/// The signing histories of some validators, with the data that applies to the whole ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The network.
     pub genesis_validators_root: Root,
-    /// The last epoch and the slots in an epoch.
+    /// The promised handover, as its last epoch and the number of slots per epoch.
     handover: Option<(Epoch, u64)>,
-    /// In rising order of their keys; empty after the last validator.
+    /// The histories, sorted by public key. The list is empty after the last validator.
     pub histories: Vec<ValidatorHistory>,
 }
 
@@ -62,15 +62,16 @@ impl Page {
 
 /// The highest source, target and slot in a history.
 pub fn watermark(history: &ValidatorHistory) -> Watermark {
-    let votes = || history.signed_attestations.iter();
-    let source = votes().map(|vote| vote.source_epoch).max();
-    let target = votes().map(|vote| vote.target_epoch).max();
+    let attestations = || history.signed_attestations.iter();
+    let source = attestations().map(|attestation| attestation.source_epoch).max();
+    let target = attestations().map(|attestation| attestation.target_epoch).max();
     Watermark {
         vote: source.zip(target).map(|(source, target)| VoteMark { source, target }),
         block: history.signed_blocks.iter().map(|block| block.slot).max(),
     }
 }
 
+/// Reduces a history to its highest source epoch, target epoch and slot.
 fn highest(history: &ValidatorHistory) -> ValidatorHistory {
     let Watermark { vote, block } = watermark(history);
     let attestation = |VoteMark { source, target }| SignedAttestation {

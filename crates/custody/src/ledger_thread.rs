@@ -1,8 +1,8 @@
 //! The thread that owns the slashing ledger. All permits go through its one queue.
 //!
-//! After a failed write the ledger closes itself. The thread opens it again from its file before the next request, so signing
-//! resumes when the disk works again. If the file was replaced by an older copy meanwhile, the thread restores what this
-//! process has permitted, learned from peers and promised.
+//! After a failed write, the ledger closes itself. The thread reopens the file before the next request, so signing resumes when the disk
+//! works again. If an older copy has replaced the file meanwhile, the thread restores what this process has permitted, learned from peers
+//! and promised.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
@@ -20,7 +20,7 @@ use crate::handover::{self, Command, Reply};
 use crate::ledger_page::{Page, PageRequest};
 use crate::permit::{LedgerStore, SigningPermit};
 
-/// Requests that may wait for the thread. There are a handful in each slot.
+/// The capacity of the thread's queue. A node makes only a few requests per slot.
 const CAPACITY: usize = 256;
 
 pub(crate) enum Message {
@@ -37,7 +37,7 @@ pub(crate) enum Message {
     Close(oneshot::Sender<()>),
 }
 
-/// A sound disk takes milliseconds for the ledger's work.
+/// The duration at which a ledger operation is logged as slow. A healthy disk needs only milliseconds.
 const SLOW: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Starts the thread, and returns its queue.
@@ -58,7 +58,7 @@ where
             }
             let began = Instant::now();
             thread.serve(message);
-            // Checks and permits wait behind whatever the ledger does, so each kind of work counts.
+            // Time every kind of message, because checks and permits have to wait behind all of them.
             if began.elapsed() >= SLOW {
                 tracing::warn!(
                     topic = "ledger",
@@ -73,20 +73,20 @@ where
 }
 
 struct LedgerThread<S: Store, F> {
-    /// `None` while it cannot be opened.
+    /// The ledger, or `None` while its file cannot be opened.
     ledger: Option<Ledger<S>>,
     reopen: F,
     clock: EpochClock,
-    /// The start of the thread. Its own time runs on from there, whatever the machine's time is set to.
+    /// The system time and the monotonic time at the thread's start. Together they give a clock that is never set back.
     started: (SystemTime, Instant),
     /// For each validator, the watermark that a reopened ledger must reach.
     known: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
     promised_handover: Option<Handover>,
-    /// The proven end of the key shares.
+    /// The last epoch of the key shares, once that epoch is proven.
     expiry: Option<Handover>,
-    /// Validators for which the ledger held too little, not reported yet.
+    /// The validators for which the ledger was behind, until they are reported to the node.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -111,89 +111,133 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// The present by wall time. If that is set back for a while, the node keeps its own time, and so does the ledger.
+    /// Returns the current slot by the system clock. If that clock has been set back, uses the time elapsed since the thread's start
+    /// instead.
     fn present(&self) -> Present {
-        let slot = self.clock.slot_at(SystemTime::now().max(self.started.0 + self.started.1.elapsed()));
+        let (start_time, start_instant) = self.started;
+        let now = SystemTime::now().max(start_time + start_instant.elapsed());
+        let slot = self.clock.slot_at(now);
         Present { slot, slots_per_epoch: self.clock.slots_per_epoch }
     }
 
+    /// Handles one message. A reply is dropped if its receiver has gone, but whatever the ledger has recorded stays recorded.
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
         let present = self.present();
-        let LedgerThread { ledger, known, promised_handover, unreported, slashed, expiry, .. } = self;
-        if let Some(ledger) = ledger {
+        if let Some(ledger) = &mut self.ledger {
             ledger.set_present(present);
         }
-        let ledger = ledger.as_mut();
-        // The sender may be gone. Then its answer is dropped; what was recorded stays.
         match message {
             Message::Check(request, answer) => {
-                let refused = || vec![Err(Refusal::LedgerClosed); request.items.len()];
-                let _ = answer.send(ledger.map_or_else(refused, |ledger| ledger.check(&request)));
+                let verdicts = match &mut self.ledger {
+                    Some(ledger) => ledger.check(&request),
+                    None => vec![Err(Refusal::LedgerClosed); request.items.len()],
+                };
+                let _ = answer.send(verdicts);
             }
             Message::Permit(request, answer) => {
-                let permit = ledger.map_or(Err(Refusal::LedgerClosed), |ledger| {
-                    // A ledger that was reopened has forgotten them.
-                    ledger.set_slashed(slashed.clone());
-                    ledger.permit(request)
-                });
-                for item in permit.iter().flat_map(|permit| permit.granted()) {
-                    raise(known, item.key, Watermark::of(item.what));
-                }
-                let _ = answer.send(permit);
+                let _ = answer.send(self.permit(request));
             }
             Message::PermitToSign(request, answer) => {
-                let _ = answer.send(ledger.map_or(Err(Refusal::LedgerClosed), |ledger| {
-                    ledger.set_slashed(slashed.clone());
-                    S::permit_to_sign(ledger, request)
-                }));
+                let _ = answer.send(self.permit_to_sign(request));
             }
-            Message::FastForward(mut seen, answer) => {
-                seen.iter_mut().for_each(|(_, mark)| *mark = within_reach(*mark, present));
-                let forward = |ledger: &mut Ledger<S>| {
-                    // Collected before the write: a write that fails may still reach the disk, and would hide the difference.
-                    let behind = ledger.lacking(&seen);
-                    unreported.retain(|earlier| behind.iter().all(|one| one.key != earlier.key));
-                    unreported.extend(behind);
-                    let mut found = ledger.reconcile(&seen).map_err(refusal)?;
-                    found.retain(|one| !one.is_certain());
-                    unreported.extend(found);
-                    seen.iter().for_each(|(key, mark)| raise(known, *key, *mark));
-                    Ok(std::mem::take(unreported))
-                };
-                let _ = answer.send(ledger.map_or(Err(Refusal::LedgerClosed), forward));
+            Message::FastForward(seen, answer) => {
+                let _ = answer.send(self.fast_forward(seen, present));
             }
             Message::Command(command, clock, answer) => {
-                let reply = ledger.map_or(Err(Refusal::LedgerClosed.into()), |ledger| {
-                    let reply = match expiry {
-                        Some(_) => handover::execute_after_end(ledger, command, &clock)?,
-                        None => handover::execute(ledger, command, &clock)?,
-                    };
-                    *promised_handover = ledger.handover();
-                    Ok(reply)
-                });
-                let _ = answer.send(reply.unwrap_or_else(|error: Error| Reply::Refused(error.to_string())));
+                let reply =
+                    self.execute(command, &clock).unwrap_or_else(|error| Reply::Refused(error.to_string()));
+                let _ = answer.send(reply);
             }
-            // Without a ledger the channel is dropped, which the handle reports as an error.
-            Message::PromisedHandover(answer) => drop(ledger.map(|ledger| answer.send(ledger.handover()))),
-            Message::Page(request, answer) => {
-                drop(ledger.map(|ledger| answer.send(Page::of(ledger, request))))
-            }
-            Message::Expire(last_epoch) => {
-                let last_epoch = expiry.map_or(last_epoch, |known| known.last_epoch.min(last_epoch));
-                let end = *expiry.insert(Handover { last_epoch, slots_per_epoch: present.slots_per_epoch });
-                // A failed write closes the ledger, and it is not opened again without the end.
-                if let Some(Err(error)) = ledger.map(|ledger| ledger.expire(end)) {
-                    tracing::error!(topic = "ledger", %error, "cannot record the end of the key shares");
+            // Without a ledger, the next two messages get no reply, which the handle reports as an error.
+            Message::PromisedHandover(answer) => {
+                if let Some(ledger) = &self.ledger {
+                    let _ = answer.send(ledger.handover());
                 }
             }
-            Message::Slashed(validators) => *slashed = validators,
+            Message::Page(request, answer) => {
+                if let Some(ledger) = &self.ledger {
+                    let _ = answer.send(Page::of(ledger, request));
+                }
+            }
+            Message::Expire(last_epoch) => self.expire(last_epoch, present),
+            Message::Slashed(validators) => self.slashed = validators,
             Message::Compact => {
-                if let Some(Err(error)) = ledger.map(Ledger::compact) {
+                if let Some(ledger) = &mut self.ledger
+                    && let Err(error) = ledger.compact()
+                {
                     tracing::warn!(topic = "ledger", %error, "cannot compact the slashing ledger");
                 }
             }
             Message::Close(_) => {}
+        }
+    }
+
+    /// Asks the ledger for a permit, and remembers the granted items in case the ledger has to be reopened.
+    fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
+        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        // Set the slashed validators each time, because a reopened ledger has forgotten them.
+        ledger.set_slashed(self.slashed.clone());
+        let permit = ledger.permit(request)?;
+        for item in permit.granted() {
+            raise(&mut self.known, item.key, Watermark::of(item.what));
+        }
+        Ok(permit)
+    }
+
+    /// Returns a signing permit for the items that the ledger has already recorded, except for slashed validators.
+    fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Refusal> {
+        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        ledger.set_slashed(self.slashed.clone());
+        S::permit_to_sign(ledger, request)
+    }
+
+    /// Raises the ledger to the signatures that peers have `seen`. Returns the validators for which the ledger was behind.
+    fn fast_forward(
+        &mut self,
+        mut seen: Vec<(GroupKey, Watermark)>,
+        present: Present,
+    ) -> Result<Vec<Behind>, Refusal> {
+        for (_, mark) in &mut seen {
+            *mark = within_reach(*mark, present);
+        }
+        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+
+        // Note what the ledger lacks before writing. A failed write may still reach the disk, and would then hide the difference.
+        let lacking = ledger.lacking(&seen);
+        self.unreported.retain(|earlier| lacking.iter().all(|behind| behind.key != earlier.key));
+        self.unreported.extend(lacking);
+
+        let mut uncertain = ledger.reconcile(&seen).map_err(refusal)?;
+        uncertain.retain(|behind| !behind.is_certain());
+        self.unreported.extend(uncertain);
+        for (key, mark) in seen {
+            raise(&mut self.known, key, mark);
+        }
+        Ok(std::mem::take(&mut self.unreported))
+    }
+
+    /// Executes a ceremony's command, and remembers the resulting promise in case the ledger has to be reopened.
+    fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
+        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        let reply = match self.expiry {
+            Some(_) => handover::execute_after_end(ledger, command, clock)?,
+            None => handover::execute(ledger, command, clock)?,
+        };
+        self.promised_handover = ledger.handover();
+        Ok(reply)
+    }
+
+    /// Records the last epoch in which the key shares may sign. A later call can only lower that epoch.
+    fn expire(&mut self, last_epoch: Epoch, present: Present) {
+        let last_epoch = self.expiry.map_or(last_epoch, |known| known.last_epoch.min(last_epoch));
+        let end = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
+        self.expiry = Some(end);
+        // A failed write is safe: it closes the ledger, and `restore` records the last epoch before the ledger is used again.
+        if let Some(ledger) = &mut self.ledger
+            && let Err(error) = ledger.expire(end)
+        {
+            tracing::error!(topic = "ledger", %error, "cannot record the end of the key shares");
         }
     }
 
@@ -216,7 +260,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Makes sure that a reopened ledger holds everything that this process relied on.
+    /// Reapplies this process's watermarks, last epoch and promise to a reopened ledger, whose file may have been replaced by an older
+    /// copy.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let known: Vec<_> = self.known.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&known).map_err(|error| error.to_string())?;
@@ -245,7 +290,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// A floor never sinks, so one that lies far ahead would stop its validator for good. The engine's own bound is slots ahead at most.
+/// Caps a watermark at one epoch after the present.
+///
+/// The ledger's floors never decrease, so a watermark far in the future would stop its validator permanently. An honest engine never
+/// reports more than a few slots ahead.
 fn within_reach(mark: Watermark, present: Present) -> Watermark {
     let reach = FormerSignatures::by(
         Slot(present.slot.0.saturating_add(present.slots_per_epoch)),

@@ -1,4 +1,4 @@
-//! A node's key shares and its slashing ledger: all that decides whether a share signs.
+//! Custody of a node's key shares and of its slashing protection database, the *ledger*. This crate decides whether a share signs.
 //!
 //! ```text
 //!   CustodyHandle ─request─► Custody ──► the ledger's thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
@@ -17,8 +17,9 @@
 //! Never here: a socket, the engine, slashing rules (`slashing`), the arithmetic of signatures (`bls`), an empty ledger without a request,
 //! a secret in an error or a log line. `xtask/src/keys.rs` lists the files outside that still see a secret key.
 //!
-//! Words: the *ledger file* is the signing history on disk; its *owner* the network and lock that a node runs; a *key
-//! share* is this node's part of a validator's key; the *whole key* is what no node ever has.
+//! Terms: the *ledger file* is the signing history on disk, and its *owner* is the network and the cluster lock that a node runs. A *key
+//! share* is this node's part of a validator's *whole key*, which no node ever has. A *parcel* is an encrypted backup of a node's key
+//! shares.
 //!
 //! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`request`], [`Custody`], [`SqliteStore`] and the tables in
 //! `ledger_file/schema.rs`; then [`Keyring`], [`Keystore`], [`NodeShares`] and [`KeyCeremony`].

@@ -1,4 +1,4 @@
-//! A keyring that its owner can fill and look at, and that signs only behind a [`CustodyHandle`](crate::CustodyHandle).
+//! A keyring that its owner can fill and inspect, but that signs only through a [`CustodyHandle`](crate::CustodyHandle).
 
 use std::sync::Arc;
 
@@ -12,20 +12,20 @@ use crate::{Error, Keyring, KeystoreDirectory};
 pub struct NodeKeyring(Arc<Keyring>);
 
 impl NodeKeyring {
-    /// One without secrets. `validators` pairs each validator with the public key of this node's share.
+    /// Creates an empty keyring. `validators` pairs each validator with the public key of this node's share.
     pub fn new(validators: &[(GroupKey, ShareKey)]) -> NodeKeyring {
         NodeKeyring(Arc::new(Keyring::new(validators)))
     }
 
-    /// The validator to whose share this public key belongs.
+    /// Returns the validator whose key share has this public key.
     ///
     /// # Errors
-    /// It is no share of this node ([`Error::UnknownShare`]), or a validator's whole key ([`Error::WholeKey`]).
+    /// The key is not a share of this node ([`Error::UnknownShare`]), or is a validator's whole key ([`Error::WholeKey`]).
     pub fn validator_of(&self, share: &PublicKeyBytes) -> Result<GroupKey, Error> {
         self.0.validator_of(share)
     }
 
-    /// Decrypts the keystores on so many threads, and tells `added` the outcome of each.
+    /// Decrypts the keystores into this keyring on up to `threads` threads. Calls `added` with each keystore's result.
     pub fn fill(
         &self,
         keystores: &KeystoreDirectory,
@@ -35,7 +35,7 @@ impl NodeKeyring {
         keystores.decrypt_into(&self.0, threads, added);
     }
 
-    /// Validators of which there is no share.
+    /// Returns the validators whose key shares have not been added.
     pub fn missing(&self) -> Vec<GroupKey> {
         self.0.missing()
     }

@@ -1,4 +1,5 @@
-//! A node's key shares on their way between keystores, a ceremony and a parcel. Other crates pass them on, and cannot read them.
+//! An opaque container that moves a node's key shares between keystores, ceremonies and parcels. Other crates can pass the container on,
+//! but cannot read the shares.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -16,7 +17,7 @@ use crate::{Error, Passphrase, Protection, write_directory_unless};
 
 const SHARE_BYTES: usize = 32;
 
-/// One node's shares of all validators, in the lock's order. A newcomer has none.
+/// One node's key shares of all validators, in the lock's order. The list is empty for a node that is joining a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeShares(Vec<SecretKey>);
 
@@ -26,22 +27,22 @@ impl From<Vec<SecretKey>> for NodeShares {
     }
 }
 
-/// The secret of a backup that opens the parcels which were sealed for it.
+/// A backup's secret recovery key, which decrypts the parcels that were encrypted for that backup.
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {
-    /// A new one: its public key, and the content of its file.
+    /// Generates a recovery key. Returns its public key, and the content of its secret file.
     pub fn new_recovery_key() -> (String, Zeroizing<Vec<u8>>) {
         let identity = Identity::generate();
         (identity.to_public().to_string(), identity.to_string().expose_secret().as_bytes().to_vec().into())
     }
 
-    /// The secret in a file with this content. A damaged one opens nothing.
+    /// Parses the content of a secret file. Damaged content gives a key that decrypts nothing.
     pub fn parse(content: &[u8]) -> RecoverySecret {
         RecoverySecret(std::str::from_utf8(content).ok().and_then(|text| text.trim().parse().ok()))
     }
 
-    /// Reads its file.
+    /// Reads a recovery key from its secret file.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -51,12 +52,12 @@ impl RecoverySecret {
 }
 
 impl NodeShares {
-    /// Their public keys.
+    /// Returns the public keys of the shares.
     pub fn public_keys(&self) -> impl Iterator<Item = PublicKeyBytes> {
         self.0.iter().map(|share| PublicKeyBytes(share.public_key().to_bytes()))
     }
 
-    /// Writes a keystore for each into the directory.
+    /// Writes one keystore per share into `directory`.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -69,7 +70,7 @@ impl NodeShares {
         write_directory_unless(directory, &self.0, protection, passphrase, &AtomicBool::new(false)).map(drop)
     }
 
-    /// The plan of a ceremony that changes the running cluster of this lock. The plan keeps the shares to itself.
+    /// Plans a ceremony that changes the running cluster of `lock`. The shares move into the plan, which does not expose them.
     ///
     /// # Errors
     /// The change is impossible, or this node does not take part in it.
@@ -82,7 +83,7 @@ impl NodeShares {
         Plan::change(RunningCluster { lock, shares: self.0, network, key }, change, compatibility)
     }
 
-    /// Encrypts the shares and an appendix for the public keys of recovery secrets. `None` if none of these is valid.
+    /// Encrypts the shares, followed by `appendix`, to the public recovery keys `recipients`. Returns `None` if no recipient is valid.
     pub fn seal_for(&self, recipients: &[&str], appendix: &[u8]) -> Option<Vec<u8>> {
         let encrypt = || {
             let parsed: Vec<Recipient> = recipients.iter().flat_map(|text| text.parse()).collect();
@@ -95,8 +96,9 @@ impl NodeShares {
         encrypt().ok()
     }
 
-    /// The shares of so many validators that were sealed for this secret, and the appendix as JSON. A wrong number must not hand out
-    /// shares as a part of the appendix, which is why that is parsed here.
+    /// Decrypts the shares of `validators` validators, and parses the appendix that follows them as JSON.
+    ///
+    /// The appendix is parsed here so that a count that is too low cannot leak the remaining shares as raw appendix bytes.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,
@@ -104,9 +106,12 @@ impl NodeShares {
     ) -> Option<(NodeShares, T)> {
         let decryptor = age::Decryptor::new_buffered(sealed).ok()?;
         let mut plain = Zeroizing::new(Vec::with_capacity(sealed.len()));
-        decryptor.decrypt(std::iter::once(secret.0.as_ref()? as _)).ok()?.read_to_end(&mut plain).ok()?;
-        let (shares, appendix) = plain.split_at_checked(validators.checked_mul(SHARE_BYTES)?)?;
-        let shares = shares.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
-        Some((NodeShares(shares.collect::<Option<_>>()?), serde_json::from_slice(appendix).ok()?))
+        let identity = secret.0.as_ref()?;
+        let mut reader = decryptor.decrypt(std::iter::once(identity as _)).ok()?;
+        reader.read_to_end(&mut plain).ok()?;
+        let (share_bytes, appendix) = plain.split_at_checked(validators.checked_mul(SHARE_BYTES)?)?;
+        let shares = share_bytes.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
+        let shares = NodeShares(shares.collect::<Option<_>>()?);
+        Some((shares, serde_json::from_slice(appendix).ok()?))
     }
 }

@@ -1,4 +1,4 @@
-//! What is to be signed with key shares, and the interface of whatever has them.
+//! Signing orders, which list the messages to sign with key shares, and the interface of signers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,33 +16,35 @@ use crate::consent::Consent;
 use crate::permit::SigningPermit;
 use crate::signer_error::SignerError;
 
-/// Has key shares and signs with them: in this process, or elsewhere.
+/// A holder of key shares that signs with them, either in this process or remotely.
 pub trait Signer: Send + Sync + fmt::Debug {
-    /// What it is, for operators: `the remote signer https://…`.
+    /// Returns the signer's name for messages to the operator, such as `the remote signer https://…`.
     fn name(&self) -> String;
 
-    /// The validators of which it has a share now.
+    /// Returns the validators whose key shares the signer currently has.
     fn validators(&self) -> BTreeSet<GroupKey>;
 
-    /// Whether it answered when it was last asked for its key shares.
+    /// Whether the signer answered the last request for its list of keys.
     fn is_answering(&self) -> bool {
         true
     }
 
-    /// Signs by the order's time limit. Returns one result for each of its messages, in their order; one that fails does not
-    /// affect the others.
+    /// Signs the order's messages before its deadline. Returns one result per message, in order. One message's failure does not affect the
+    /// other messages.
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>>;
 }
 
-/// Messages to be signed. Blocks and attestations get in only with the ledger's permit, which that consumes; exits, registrations and
-/// deposits only with the operator's consent.
+/// A list of messages that a signer may sign.
+///
+/// Adding a block or an attestation consumes a permit of the ledger. Adding an exit, a registration or a deposit needs the operator's
+/// consent.
 #[derive(Debug)]
 pub struct SigningOrder {
     messages: Vec<OrderedMessage>,
     until: Instant,
 }
 
-/// A message to be signed with a validator's key share. Its fields cannot be set, so the signing root is always that of the message.
+/// A message to sign with a validator's key share. The fields are private, so the signing root always matches the message.
 #[derive(Clone, Debug)]
 pub struct OrderedMessage {
     key: GroupKey,
@@ -51,20 +53,25 @@ pub struct OrderedMessage {
 }
 
 impl OrderedMessage {
-    /// Computes what the signatures of these messages are over. Attestations of one slot that follow each other are hashed once.
+    /// Computes the signing root of each message. Consecutive attestations with equal data are hashed only once.
     pub fn all(messages: impl IntoIterator<Item = (GroupKey, Message)>, spec: &Spec) -> Vec<OrderedMessage> {
-        let mut latest: Option<(AttestationData, Root)> = None;
-        let order = |(key, message): (GroupKey, Message)| {
-            let signing_root = match &message {
-                Message::Duty(Signed::Attestation { data, .. }) => match latest {
-                    Some((known, root)) if known == *data => root,
-                    _ => latest.insert((*data, message.signing_root(spec))).1,
-                },
+        let mut last_attestation: Option<(AttestationData, Root)> = None;
+        let mut ordered = Vec::new();
+        for (key, message) in messages {
+            let signing_root = match (&message, last_attestation) {
+                (Message::Duty(Signed::Attestation { data, .. }), Some((last_data, root)))
+                    if *data == last_data =>
+                {
+                    root
+                }
                 _ => message.signing_root(spec),
             };
-            OrderedMessage { key, message, signing_root }
-        };
-        messages.into_iter().map(order).collect()
+            if let Message::Duty(Signed::Attestation { data, .. }) = &message {
+                last_attestation = Some((*data, signing_root));
+            }
+            ordered.push(OrderedMessage { key, message, signing_root });
+        }
+        ordered
     }
 
     /// The validator.
@@ -77,13 +84,14 @@ impl OrderedMessage {
         &self.message
     }
 
-    /// What the signature is over.
+    /// Returns the message's signing root.
     pub fn signing_root(&self) -> Root {
         self.signing_root
     }
 
-    /// What the ledger has to permit, if the message can be slashed. A block's bare root has no item, and is hence never signed: nothing
-    /// binds the slot that comes with it to the block.
+    /// Returns the item that the ledger must permit, if the message is a block or an attestation.
+    ///
+    /// A bare block root has no item and so is never signed, because nothing proves that its slot is the block's slot.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -101,8 +109,8 @@ impl OrderedMessage {
 pub enum Message {
     /// A message of a duty, or an exit.
     Duty(Signed),
-    /// The payload of a block, which its proposer built itself. Remote signers want to see all of it, while a duty's message
-    /// ([`Signed::Payload`]) only has its root.
+    /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
+    /// root.
     Payload(OwnPayload),
     /// A registration with builders.
     Registration(ValidatorRegistration),
@@ -122,10 +130,10 @@ pub enum NeedsProof {
 }
 
 impl SigningOrder {
-    /// An order of duties' messages that cannot be slashed.
+    /// Creates an order of messages that need neither a permit nor the operator's consent.
     ///
     /// # Errors
-    /// One of them needs a permit or the operator's consent.
+    /// A message needs a permit or the operator's consent.
     pub fn unslashable(
         messages: impl IntoIterator<Item = (GroupKey, Message)>,
         spec: &Spec,
@@ -144,7 +152,7 @@ impl SigningOrder {
         SigningOrder { messages: OrderedMessage::all(messages, spec), until }
     }
 
-    /// An order of deposits, for which the chain need not be known.
+    /// Creates an order of deposits. Their signing roots need only the genesis fork version.
     pub fn deposits(deposits: &Consent<DepositMessage>, genesis: Version, until: Instant) -> SigningOrder {
         let order = |message: &DepositMessage| OrderedMessage {
             key: GroupKey(message.pubkey),
@@ -154,7 +162,7 @@ impl SigningOrder {
         SigningOrder { messages: deposits.messages().iter().map(order).collect(), until }
     }
 
-    /// An order of registrations, likewise.
+    /// Creates an order of builder registrations. Their signing roots need only the genesis fork version.
     pub fn registrations(
         registrations: &Consent<ValidatorRegistration>,
         genesis: Version,
@@ -168,16 +176,17 @@ impl SigningOrder {
         SigningOrder { messages: registrations.messages().iter().map(order).collect(), until }
     }
 
-    /// The messages at these places, for another attempt. A key share has only one signature of a message, whoever makes it.
+    /// Copies the messages at the positions `places` into a new order, for a retry. Signing twice is safe, because BLS signatures are
+    /// deterministic.
     #[must_use]
     pub fn part(&self, places: &[usize], until: Instant) -> SigningOrder {
         SigningOrder { messages: places.iter().map(|place| self.messages[*place].clone()).collect(), until }
     }
 
-    /// An order of what the permit grants. Of `messages`, those that it does not grant are left out.
+    /// Creates an order of those `messages` that the permit grants, and drops the other messages.
     ///
-    /// The ledger believes the epochs and the slot that it is told with a signing root. So a grant counts only for a message that has
-    /// these, and no other message gets in under the name of an attestation.
+    /// The ledger cannot check that a signing root matches the epochs or the slot that come with it. So a grant counts only if the message
+    /// has the granted root, and also the granted epochs or slot. No other message can then pass as a permitted attestation.
     pub fn permitted(
         permit: SigningPermit,
         mut messages: Vec<OrderedMessage>,
@@ -185,10 +194,13 @@ impl SigningOrder {
     ) -> SigningOrder {
         let mut granted: BTreeMap<GroupKey, Item> =
             permit.granted().iter().map(|item| (item.key, *item)).collect();
-        // Removed, so that a permit is worth one signature.
         messages.retain(|message| {
             let is_granted = message.item().is_some_and(|item| granted.get(&item.key) == Some(&item));
-            is_granted && granted.remove(&message.key).is_some()
+            if is_granted {
+                // Use the grant up, so that it yields only one signature.
+                granted.remove(&message.key);
+            }
+            is_granted
         });
         SigningOrder { messages, until }
     }
@@ -203,12 +215,12 @@ impl SigningOrder {
         self.messages.into_iter().map(|ordered| (ordered.key, ordered.message)).collect()
     }
 
-    /// When a signature is of no use any more.
+    /// Returns the deadline after which the signatures are useless.
     pub fn until(&self) -> Instant {
         self.until
     }
 
-    /// Splits the order by who signs; each part has the positions of its messages in this one.
+    /// Splits the order into one order per signer. Each part comes with the positions that its messages had in the original order.
     pub fn split<T: Ord>(
         self,
         signer_of: impl Fn(&GroupKey) -> T,
@@ -225,7 +237,8 @@ impl SigningOrder {
 }
 
 impl Message {
-    /// The proof without which it is not signed. Every kind is named, so that a new one has to be judged here.
+    /// Returns the proof that this message needs before it is signed, if any. The match lists every kind, so that a new kind forces a
+    /// decision here.
     pub(crate) fn needs(&self) -> Option<NeedsProof> {
         match self {
             Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {
@@ -265,7 +278,7 @@ impl Message {
     }
 }
 
-/// Registrations hold on every fork.
+/// Returns a builder registration's signing root. The domain uses the genesis fork version, so a registration is valid in every fork.
 fn registration_root(registration: &ValidatorRegistration, genesis: Version) -> Root {
     eth::signing_root(
         registration.root(),

@@ -1,7 +1,7 @@
-//! A node's custody itself: the ledger's thread and the key shares.
+//! [`Custody`] owns a node's key shares and the thread of its ledger.
 //!
-//! No sequence of [requests](Request) gets a slashable pair, an exit or a signature after a promised handover. What could do that is
-//! only in the other methods of [`Custody`], which the keeper and the control socket have.
+//! No sequence of [requests](Request) can obtain a slashable pair, an exit, or a signature after a promised handover. Only the other
+//! methods of [`Custody`] are privileged, and only the keeper and the control socket can call them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -22,7 +22,8 @@ use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
 use crate::request::{Answer, Bare, Denial, Point, Request, Signatures};
 
-/// A node's custody for its owner, which names the chain, and makes and withdraws promises. Clones share it.
+/// The privileged interface to a node's ledger and key shares. Its owner sets the chain, and can make and withdraw handover promises.
+/// Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Custody {
     held: Held,
@@ -37,7 +38,8 @@ struct Held {
 }
 
 impl Custody {
-    /// Starts the thread. Nothing is permitted beyond the present of `clock`. `reopen` opens the ledger again from its file.
+    /// Starts the ledger's thread. The ledger refuses slots that are in the future by `clock`. `reopen` reopens the ledger's file after a
+    /// failure.
     pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> Custody
     where
         S: LedgerStore + Send + 'static,
@@ -54,13 +56,13 @@ impl Custody {
         Custody { handle: CustodyHandle { ask: Arc::new(ask), spec: Arc::clone(&held.spec) }, held }
     }
 
-    /// Signs with this keyring from now on, while its keystores may still be decrypted. Only the first call counts.
+    /// Sets the keyring and the chain for signing. The keyring may still be filled later. Only the first call has an effect.
     pub fn hold(&self, keyring: &NodeKeyring, spec: Arc<Spec>) {
         self.held.spec.get_or_init(|| spec);
         self.held.keyring.get_or_init(|| keyring.shared());
     }
 
-    /// The validators of which there is a key share now.
+    /// Returns the validators whose key shares are currently available.
     pub fn validators(&self) -> BTreeSet<GroupKey> {
         self.held.keyring.get().map(crate::Signer::validators).unwrap_or_default()
     }
@@ -70,7 +72,7 @@ impl Custody {
         self.handle.clone()
     }
 
-    /// Answers the request of anybody. `None` if the ledger is closed.
+    /// Answers a request from an untrusted caller. Returns `None` if the ledger is closed.
     pub async fn answer(&self, request: Request) -> Option<Answer> {
         self.held.clone().answer(request).await
     }
@@ -81,7 +83,7 @@ impl Custody {
         reply.unwrap_or_else(|| Reply::Refused(Refusal::LedgerClosed.to_string()))
     }
 
-    /// A page of the histories.
+    /// Returns one page of the ledger's signing histories.
     ///
     /// # Errors
     /// The ledger cannot be opened.
@@ -89,7 +91,7 @@ impl Custody {
         self.held.ask(|answer| Message::Page(request, answer)).await.ok_or(Refusal::LedgerClosed)
     }
 
-    /// Returns when the thread has ended.
+    /// Waits until the ledger's thread has ended.
     pub async fn ended(&self) {
         self.held.requests.closed().await;
     }
@@ -110,7 +112,7 @@ impl std::ops::Deref for Custody {
 
 impl Held {
     async fn answer(self, request: Request) -> Option<Answer> {
-        let tell = async |message| self.requests.send(message).await.ok().map(|()| Answer::Done);
+        let notify = async |message| self.requests.send(message).await.ok().map(|()| Answer::Done);
         match request {
             Request::Check(request) => {
                 self.ask(|answer| Message::Check(request, answer)).await.map(Answer::Checked)
@@ -123,55 +125,51 @@ impl Held {
                 Some(Answer::PermitToSign(permit.map(|permit| (permit.granted, permit.refused))))
             }
             Request::Sign(wanted) => self.sign(wanted).await.map(Answer::Signed),
-            Request::SetSlashed(validators) => tell(Message::Slashed(validators)).await,
-            Request::Expire(last) => tell(Message::Expire(last)).await,
+            Request::SetSlashed(validators) => notify(Message::Slashed(validators)).await,
+            Request::Expire(last) => notify(Message::Expire(last)).await,
             Request::FastForward(seen) => {
                 self.ask(|answer| Message::FastForward(seen, answer)).await.map(Answer::Behind)
             }
             Request::PromisedHandover => self.ask(Message::PromisedHandover).await.map(Answer::Handover),
-            Request::Compact => tell(Message::Compact).await,
+            Request::Compact => notify(Message::Compact).await,
         }
     }
 
-    /// Takes no caller's word: it computes the signing roots itself, and signs a block or an attestation only if the ledger's file has it
-    /// on record.
+    /// Signs each message with the shares of its validators.
+    ///
+    /// The caller is not trusted. This function computes the signing roots itself, and signs a block or an attestation only if the ledger
+    /// has recorded it on disk.
     async fn sign(&self, wanted: Vec<(Bare, Vec<GroupKey>)>) -> Option<Vec<Signatures>> {
         let keyring = Arc::clone(self.keyring.get()?);
         let spec = self.spec.get()?;
         let wanted: Vec<_> =
             wanted.into_iter().map(|(bare, keys)| (bare, bare.signing_root(spec), keys)).collect();
+        let granted = self.recorded_items(&wanted).await;
+        let sign_all = move || {
+            wanted
+                .iter()
+                .map(|(bare, root, keys)| sign_if_permitted(&keyring, &granted, bare, *root, keys))
+                .collect()
+        };
+        tokio::task::spawn_blocking(sign_all).await.ok()
+    }
+
+    /// Asks the ledger which of the wanted blocks and attestations it has recorded on disk.
+    async fn recorded_items(&self, wanted: &[(Bare, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
-        for (bare, signing_root, keys) in &wanted {
+        for (bare, signing_root, keys) in wanted {
             let Some((duty, what)) = bare.record() else { continue };
-            by_duty.entry(duty).or_default().extend(keys.iter().map(|key| Item {
-                key: *key,
-                what,
-                signing_root: *signing_root,
-            }));
+            let items = keys.iter().map(|key| Item { key: *key, what, signing_root: *signing_root });
+            by_duty.entry(duty).or_default().extend(items);
         }
         let mut granted = BTreeSet::new();
         for (duty, items) in by_duty {
-            let permit =
-                self.ask(|answer| Message::PermitToSign(slashing::Request { duty, items }, answer)).await;
-            let items = permit.into_iter().flatten().flat_map(|permit| permit.granted);
-            granted.extend(items.map(|item| (item.key, item.what, item.signing_root)));
+            let request = slashing::Request { duty, items };
+            if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
+                granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
+            }
         }
-        let sign = move |(bare, root, keys): (Bare, Root, Vec<GroupKey>)| {
-            let is_permitted = |key: &GroupKey| match bare.record() {
-                Some((_, what)) => granted.contains(&(*key, what, root)),
-                None => bare.is_harmless(),
-            };
-            let (hashed, made) = keyring.sign_root(root, keys.iter().filter(|key| is_permitted(key)));
-            let mut made = made.into_iter();
-            let each = keys.iter().map(|key| {
-                if !is_permitted(key) {
-                    return Err(Denial::NotPermitted);
-                }
-                made.next().flatten().map(Point).ok_or(Denial::NoShare)
-            });
-            Signatures { hashed: hashed.map(|hashed| Point(hashed.to_point())), each: each.collect() }
-        };
-        tokio::task::spawn_blocking(move || wanted.into_iter().map(sign).collect()).await.ok()
+        granted
     }
 
     /// Sends the ledger's thread a message, and waits for its answer.
@@ -180,4 +178,35 @@ impl Held {
         self.requests.send(message(answer)).await.ok()?;
         answered.await.ok()
     }
+}
+
+/// The blocks and attestations that the ledger allows to be signed, each with its validator and its signing root.
+type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
+
+/// Signs `root`, the signing root of `bare`, for each validator in `keys` that may sign it.
+///
+/// A block or an attestation must be in `granted`. Any other message must have a harmless domain.
+fn sign_if_permitted(
+    keyring: &Keyring,
+    granted: &Granted,
+    bare: &Bare,
+    root: Root,
+    keys: &[GroupKey],
+) -> Signatures {
+    let is_permitted = |key: &GroupKey| match bare.record() {
+        Some((_, what)) => granted.contains(&(*key, what, root)),
+        None => bare.is_harmless(),
+    };
+    let (hashed, signatures) = keyring.sign_root(root, keys.iter().filter(|key| is_permitted(key)));
+    let mut signatures = signatures.into_iter();
+    let mut each = Vec::with_capacity(keys.len());
+    for key in keys {
+        if is_permitted(key) {
+            let signature = signatures.next().flatten();
+            each.push(signature.map(Point).ok_or(Denial::NoShare));
+        } else {
+            each.push(Err(Denial::NotPermitted));
+        }
+    }
+    Signatures { hashed: hashed.map(|hashed| Point(hashed.to_point())), each }
 }

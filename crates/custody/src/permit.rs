@@ -1,12 +1,16 @@
-//! The permit that signs. Any ledger answers with a [`Permit`], also one in memory; only the ledger's file makes a [`SigningPermit`].
+//! The permit that signing requires. Any ledger can return a [`Permit`], even an in-memory ledger, but only a ledger file grants a
+//! [`SigningPermit`] for key shares.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Refusal, Request, Store};
 
 use crate::SqliteStore;
 
-/// The right to sign blocks or attestations, once. It cannot be copied, and has two origins: [`LedgerStore::permit_to_sign`] of the
-/// ledger's file, which a [`CustodyHandle`](crate::CustodyHandle) passes on, and [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys), which no key share honours.
+/// The right to sign certain blocks or attestations once. The value cannot be cloned.
+///
+/// There are two sources. [`LedgerStore::permit_to_sign`] of the ledger file makes the permits that a
+/// [`CustodyHandle`](crate::CustodyHandle) passes on. [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys) makes permits for
+/// whole keys only.
 ///
 /// ```compile_fail,E0308
 /// fn sign(of_any_ledger: slashing::Permit, until: std::time::Instant) -> custody::SigningOrder {
@@ -21,7 +25,7 @@ pub struct SigningPermit {
 }
 
 impl SigningPermit {
-    /// What a ledger has answered, with the grants for these validators only.
+    /// Converts a ledger's permit, and keeps only the grants of the validators that `may_sign` accepts.
     pub(crate) fn new(permit: &Permit, may_sign: impl Fn(&GroupKey) -> bool) -> SigningPermit {
         let granted = permit.granted().iter().filter(|item| may_sign(&item.key)).copied().collect();
         SigningPermit { granted, refused: permit.refused().to_vec() }
@@ -40,7 +44,7 @@ impl SigningPermit {
 
 /// A store on which a node's ledger can run.
 pub trait LedgerStore: Store + Sized {
-    /// Lets the items be signed that are on record durably. Nothing is recorded.
+    /// Returns a signing permit for those items that are already recorded on disk. Records nothing new.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`].
@@ -53,7 +57,7 @@ impl LedgerStore for SqliteStore {
     }
 }
 
-/// Memory keeps nothing durably, so nothing is signed on its word.
+/// An in-memory store is not durable, so its signing permits grant nothing.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         Ok(SigningPermit::new(&ledger.permit_again(request)?, |_| false))

@@ -1,4 +1,4 @@
-//! All that can be asked of a node's custody, and the answers. Both are plain data, so they can cross to another process.
+//! The requests to a node's custody, and their answers. Both are plain data, so they can be sent to another process.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use slashing::{Behind, DutyId, Handover, Kind, Permit, Refusal, Signable, Waterm
 
 use crate::order::Message;
 
-/// A request. [`CustodyHandle`](crate::CustodyHandle) has a method of each name.
+/// A request to a node's custody. Each variant is documented at the [`CustodyHandle`](crate::CustodyHandle) method of the same name.
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods say it")]
 pub enum Request {
@@ -41,21 +41,21 @@ pub enum Answer {
 /// The items that may be signed, and the validators that may not sign.
 pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Refusal)>);
 
-/// What a signature is over, in a form of fixed size. The custody computes the domain itself, and parses no block.
+/// A message to sign, reduced to a fixed size. The custody computes the signing domain itself, and never has to parse a block.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Bare {
     /// An attestation.
     Attestation(AttestationData),
     /// A block, whose header binds its root to its slot.
     Block(BeaconBlockHeader),
-    /// The root of another message. It is signed only if the domain is harmless.
+    /// Any other message, as its domain type, epoch and root. The custody signs this variant only if the domain cannot cost the stake.
     Other(DomainType, Epoch, Root),
 }
 
 /// The signatures of one [`Bare`] message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
-    /// The signing root as a point, if anything was signed.
+    /// The signing root hashed to the curve, if anything was signed.
     pub hashed: Option<Point>,
     /// One result for each validator.
     pub each: Vec<Result<Point, Denial>>,
@@ -66,11 +66,11 @@ pub struct Signatures {
 pub enum Denial {
     /// The custody lacks the share.
     NoShare,
-    /// The ledger lacks the record, or the message needs the operator's consent.
+    /// The ledger has not recorded the message, or the message needs the operator's consent.
     NotPermitted,
 }
 
-/// A point that crosses uncompressed. Decoding the compressed signatures of a large slot would take milliseconds.
+/// A curve point that is serialised in uncompressed form. Decompressing all signatures of a busy slot would take milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Point(pub Signature);
 
@@ -89,7 +89,7 @@ impl<'de> Deserialize<'de> for Point {
 }
 
 impl Bare {
-    /// `None` for a registration or a deposit, which no running node signs.
+    /// Reduces a message to its bare form. Returns `None` for a registration or a deposit, which a running node never signs.
     pub(crate) fn of(message: &Message, spec: &Spec) -> Option<Bare> {
         let other = |signed: &Signed| {
             let (purpose, epoch) = signed.purpose(spec);
@@ -116,7 +116,7 @@ impl Bare {
         eth::signing_root(root, spec.domain(purpose, epoch))
     }
 
-    /// What the ledger must have on record, if the message can be slashed.
+    /// Returns the duty and the entry that the ledger must have recorded, if the message is a block or an attestation.
     pub(crate) fn record(&self) -> Option<(DutyId, Signable)> {
         match *self {
             Bare::Attestation(AttestationData { slot, source, target, .. }) => Some((
@@ -130,7 +130,8 @@ impl Bare {
         }
     }
 
-    /// Whether it is signed without a record. Every domain is named, so that a new one has to be judged here.
+    /// Whether the message may be signed without a record in the ledger. The match lists every domain, so that a new domain forces a
+    /// decision here.
     pub(crate) fn is_harmless(&self) -> bool {
         use DomainType::*;
         let Bare::Other(purpose, ..) = self else { return false };

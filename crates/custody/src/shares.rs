@@ -1,4 +1,4 @@
-//! Keystores as key shares of a cluster lock: which validator and which node each belongs to.
+//! Matches keystores with a cluster lock, to find the validator and the node of each key share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::{Error, Keyring, KeystoreDirectory, LoadedKeystore, NodeShares, Passp
 pub struct ShareDirectory<'a> {
     /// The directory.
     pub path: &'a Path,
-    /// Opens the keystores that have no password of their own.
+    /// The passphrase for the keystores that have no password of their own.
     pub passphrase: Option<&'a Passphrase>,
 }
 
@@ -31,20 +31,24 @@ pub struct SecretShare {
 }
 
 impl ShareDirectory<'_> {
-    /// The secrets of all keystores, for work that no signature can do.
+    /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// A keystore cannot be opened; or one is no share of the lock, and a share is missing.
+    /// A keystore cannot be opened, or a validator's share is missing while another keystore does not belong to the lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
-        let places = places(lock);
+        let places = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;
         let mut foreign = None;
-        let known = |loaded| {
-            share_of(loaded, &places, lock).map_err(|error| foreign = foreign.take().or(Some(error))).ok()
-        };
-        let shares: Vec<SecretShare> = loaded.into_iter().filter_map(known).collect();
+        let mut shares = Vec::new();
+        for keystore in loaded {
+            match share_of(keystore, &places, lock) {
+                Ok(share) => shares.push(share),
+                Err(error) if foreign.is_none() => foreign = Some(error),
+                Err(_) => {}
+            }
+        }
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        // A foreign keystore is harmless beside all shares. If a share is missing, the foreign keystore is the likely cause.
+        // Ignore a foreign keystore if all shares are present. If a share is missing, report the foreign keystore as the likely cause.
         if let Some(error) = foreign
             && validators.len() < lock.validators.len()
         {
@@ -53,8 +57,7 @@ impl ShareDirectory<'_> {
         Ok(shares)
     }
 
-    /// The shares with this number of all validators, in the lock's order, for a change of the cluster. The numbers in the names of
-    /// the keystores do not matter.
+    /// Returns every validator's share with the number `own`, in the lock's order. Shares are matched by public key, and not by file name.
     ///
     /// # Errors
     /// As [`ShareDirectory::secret_shares`], or a share is missing.
@@ -62,12 +65,12 @@ impl ShareDirectory<'_> {
         let held = self.secret_shares(lock)?.into_iter().filter(|share| share.index == own);
         let mut held: BTreeMap<_, _> = held.map(|share| (share.validator, share.secret)).collect();
         let keys = lock.validators.iter().map(|validator| validator.group_key);
-        keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key }))
-            .collect::<Result<Vec<_>, _>>()
-            .map(NodeShares::from)
+        let in_lock_order = keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key }));
+        let shares = in_lock_order.collect::<Result<Vec<_>, _>>()?;
+        Ok(NodeShares::from(shares))
     }
 
-    /// Makes sure that the shares with this number of all validators are there and open.
+    /// Checks that every validator's share with the number `own` is present and decrypts.
     ///
     /// # Errors
     /// As [`ShareDirectory::all_of`].
@@ -75,10 +78,10 @@ impl ShareDirectory<'_> {
         self.all_of(lock, own).map(drop)
     }
 
-    /// Decrypts the keystores of these validators into a keyring for each node that has one. Adds what cannot be used to `problems`.
+    /// Decrypts the keystores of the `wanted` validators into one keyring per share number. Describes unusable keystores in `problems`.
     ///
     /// # Errors
-    /// A validator's whole key is among them.
+    /// The directory contains a validator's whole key.
     pub fn keyrings(
         self,
         lock: &Lock,
@@ -93,11 +96,14 @@ impl ShareDirectory<'_> {
                 return Ok(keyrings);
             }
         };
-        let places = places(lock);
-        let foreign = found
-            .declared()
-            .filter_map(|(path, key)| Some((path, key.filter(|key| !places.contains_key(key))?)));
-        failures.extend(foreign.map(|(path, key)| no_share(path.to_owned(), key, lock)));
+        let places = index_share_keys(lock);
+        for (path, declared) in found.declared() {
+            if let Some(key) = declared
+                && !places.contains_key(&key)
+            {
+                failures.push(not_a_share_error(path.to_owned(), key, lock));
+            }
+        }
         found.retain(|key| places.get(key).is_some_and(|(validator, _)| wanted.contains(validator)));
         let results = Mutex::new(Vec::new());
         found.decrypt_each(std::thread::available_parallelism().map_or(1, usize::from), |loaded| {
@@ -107,10 +113,9 @@ impl ShareDirectory<'_> {
         for result in results.into_inner().into_iter().chain(failures.into_iter().map(Err)) {
             match result {
                 Ok(SecretShare { index, secret, .. }) => {
-                    keyrings
-                        .entry(index)
-                        .or_insert_with(|| Keyring::new(&share_keys(lock, index)))
-                        .add(secret)?;
+                    let keyring =
+                        keyrings.entry(index).or_insert_with(|| Keyring::new(&share_keys(lock, index)));
+                    keyring.add(secret)?;
                 }
                 Err(whole_key @ Error::InFile { .. }) => return Err(whole_key),
                 Err(error) => problems.push(error.to_string()),
@@ -120,7 +125,7 @@ impl ShareDirectory<'_> {
     }
 }
 
-/// Each validator of the lock with the public key of its share of this number.
+/// Returns each validator of the lock, with the public key of its share number `index`.
 pub fn share_keys(lock: &Lock, index: ShareIndex) -> Vec<(GroupKey, ShareKey)> {
     let of_node = |validator: &cluster::Validator| {
         Some((validator.group_key, *validator.shares.get(usize::from(index.number()) - 1)?))
@@ -128,10 +133,10 @@ pub fn share_keys(lock: &Lock, index: ShareIndex) -> Vec<(GroupKey, ShareKey)> {
     lock.validators.iter().filter_map(of_node).collect()
 }
 
-/// The validator and the number of each share key.
+/// Maps each public key share of a lock to its validator and its share number.
 type Places = BTreeMap<PublicKeyBytes, (GroupKey, ShareIndex)>;
 
-fn places(lock: &Lock) -> Places {
+fn index_share_keys(lock: &Lock) -> Places {
     let mut places = Places::new();
     for validator in &lock.validators {
         let numbered = validator.shares.iter().zip((1..=u8::MAX).filter_map(ShareIndex::new));
@@ -146,11 +151,11 @@ fn share_of(
     lock: &Lock,
 ) -> Result<SecretShare, Error> {
     let key = PublicKeyBytes(secret.public_key().to_bytes());
-    let (validator, index) = *places.get(&key).ok_or_else(|| no_share(path, key, lock))?;
+    let (validator, index) = *places.get(&key).ok_or_else(|| not_a_share_error(path, key, lock))?;
     Ok(SecretShare { validator, index, secret })
 }
 
-fn no_share(path: PathBuf, key: PublicKeyBytes, lock: &Lock) -> Error {
+fn not_a_share_error(path: PathBuf, key: PublicKeyBytes, lock: &Lock) -> Error {
     let is_whole_key = lock.validators.iter().any(|validator| validator.group_key.0 == key);
     if is_whole_key {
         return Error::InFile { path, why: Box::new(Error::WholeKey { key: GroupKey(key) }) };

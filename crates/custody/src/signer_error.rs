@@ -1,4 +1,4 @@
-//! Why a signer did not sign, and what to do about it.
+//! The errors of signers. Each error message tells the operator what to do.
 
 use cluster::GroupKey;
 
@@ -11,7 +11,7 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// The ledger does not have the message on record, or it is no message of a duty.
+    /// The ledger has not recorded the message, or the message needs the operator's consent.
     #[error(
         "the slashing ledger has not permitted this signature of validator {key}: check the ledger with `phalanx status`"
     )]
@@ -22,7 +22,7 @@ pub enum SignerError {
     /// The remote signer cannot be reached, or broke the connection.
     #[error("the remote signer {signer} cannot be reached ({why}): check that it runs, and its address")]
     Unreachable {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// What went wrong.
         why: String,
@@ -30,21 +30,21 @@ pub enum SignerError {
     /// The remote signer or this node does not accept the other's certificate.
     #[error("no connection to the remote signer {signer}, because a certificate is not accepted: {why}")]
     Certificate {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
-        /// Whose, why, and what to do.
+        /// Whose certificate was refused, why, and what the operator can do.
         why: String,
     },
     /// The remote signer did not answer by the duty's deadline.
     #[error("the remote signer {signer} did not answer in time: check its load, and the way to it")]
     TimedOut {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
     },
     /// The remote signer does not have the key share (404).
     #[error("the remote signer {signer} does not have the key share of validator {key}: load it there")]
     UnknownKey {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The validator.
         key: GroupKey,
@@ -55,7 +55,7 @@ pub enum SignerError {
          sign while the cluster runs"
     )]
     WholeKey {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The validator.
         key: GroupKey,
@@ -66,21 +66,21 @@ pub enum SignerError {
          nothing else signs with this key share"
     )]
     SlashingProtection {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The validator.
         key: GroupKey,
-        /// What it says.
+        /// The signer's error message.
         message: String,
     },
     /// The remote signer answers with another error.
     #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status, .message))]
     Failed {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The HTTP status.
         status: u16,
-        /// What it says.
+        /// The signer's error message.
         message: String,
     },
     /// The remote signer refuses the kinds of messages that Gloas brings.
@@ -90,53 +90,53 @@ pub enum SignerError {
          (Web3Signer: later than 26.7.0)"
     )]
     LacksGloas {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The HTTP status.
         status: u16,
-        /// What it says.
+        /// The signer's error message.
         message: String,
     },
-    /// The remote signer's answer is no signature.
+    /// The remote signer's answer is not a signature.
     #[error(
         "the answer of the remote signer {signer} is no signature ({why}): check that a signer is at this address"
     )]
     NoSignature {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
-        /// What is wrong with it.
+        /// What is wrong with the answer.
         why: String,
     },
-    /// The remote signer's signature is not by the key share.
+    /// The remote signer's signature does not verify under this node's key share.
     #[error(
         "the signature of the remote signer {signer} is not by this node's key share of validator {key}: check the signer's \
          keystores and its network"
     )]
     WrongSignature {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// The validator.
         key: GroupKey,
     },
-    /// This release cannot ask a remote signer to sign such a message.
+    /// This release has no remote signer request for this kind of message.
     #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
     NoRequest {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
     },
-    /// The remote signer does not say which keys it has.
+    /// The remote signer's list of keys cannot be parsed.
     #[error(
         "the answer of the remote signer {signer} is no list of keys ({why}): check that a signer is at this address"
     )]
     NoKeyList {
-        /// Its address.
+        /// The signer's URL.
         signer: String,
         /// What is wrong with the answer.
         why: String,
     },
 }
 
-/// What to do about an HTTP status.
+/// Returns advice for the operator about a remote signer's HTTP status.
 fn status_remedy(status: u16, message: &str) -> &'static str {
     match status {
         300..=399 => "it redirects to another address; name that one",
@@ -155,7 +155,7 @@ fn status_remedy(status: u16, message: &str) -> &'static str {
 }
 
 impl SignerError {
-    /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
+    /// Whether the signer refused because signing would be unsafe. After a refusal, no other signer is asked.
     pub fn is_refusal(&self) -> bool {
         matches!(
             self,

@@ -11,10 +11,10 @@ use super::derivation::{KEY_BYTES, Kdf, Key, normalized};
 use super::json::{Checksum, Cipher, Crypto};
 use super::{KeystoreFault, Protection};
 
-/// Bytes of the decryption key that go into the cipher; the others go into the checksum.
+/// The number of leading bytes of the decryption key that form the AES key. The remaining bytes go into the checksum.
 const CIPHER_KEY_BYTES: usize = 16;
 
-/// The key of a password and a salt. Deriving it is all that takes time.
+/// A decryption key, with the parameters that derived it from a password. The derivation is the only slow step of opening a keystore.
 #[derive(Clone)]
 pub(super) struct Derived {
     pub(super) kdf: Kdf,
@@ -26,7 +26,7 @@ impl Derived {
         Ok(Derived { key: kdf.derive(&normalized(password))?, kdf })
     }
 
-    /// With a fresh salt.
+    /// Derives a key from `password` with a fresh random salt.
     pub(super) fn fresh(password: &str, protection: Protection) -> Result<Derived, KeystoreFault> {
         Derived::new(Kdf::new(protection, random()?), password)
     }
@@ -41,7 +41,7 @@ pub(super) fn encrypt(secret: &[u8; 32], Derived { kdf, key }: &Derived) -> Resu
     Ok(Crypto { kdf: kdf.clone(), checksum, cipher: Cipher::aes_128_ctr(iv, message) })
 }
 
-/// Decrypts a secret. Lengths have been checked.
+/// Verifies the checksum and decrypts the secret. The fields' lengths were checked when the keystore was parsed.
 pub(super) fn decrypt(crypto: &Crypto, key: &Key) -> Result<Zeroizing<[u8; 32]>, KeystoreFault> {
     let Cipher { params, message, .. } = &crypto.cipher;
     let expected = checksum(key, &message.0);
@@ -55,7 +55,7 @@ pub(super) fn decrypt(crypto: &Crypto, key: &Key) -> Result<Zeroizing<[u8; 32]>,
     Ok(secret)
 }
 
-/// Encrypting and decrypting are the same.
+/// Applies AES-128-CTR to `message` in place, which both encrypts and decrypts.
 fn apply_cipher(key: &[u8; KEY_BYTES], iv: &[u8; 16], message: &mut [u8; 32]) {
     let mut cipher_key = Zeroizing::new([0; CIPHER_KEY_BYTES]);
     cipher_key.copy_from_slice(&key[..CIPHER_KEY_BYTES]);

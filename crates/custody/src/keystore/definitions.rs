@@ -11,18 +11,18 @@ use super::files::read_limited;
 use super::passphrase::Passphrase;
 use crate::Error;
 
-/// The name of the file, in the directory of the validators.
+/// The name of Lighthouse's definitions file, which is in its validators directory.
 pub(super) const NAME: &str = "validator_definitions.yml";
 
-/// Bytes that the file may have, for about 30,000 validators.
+/// The size limit of the definitions file, which is enough for about 30,000 validators.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Where a keystore's own password is.
 #[derive(Clone, Debug)]
 pub(super) enum OwnPassword {
-    /// In a file of its own.
+    /// The password is in a separate file.
     File(std::path::PathBuf),
-    /// In the definitions.
+    /// The password is written in `validator_definitions.yml`.
     Defined(Passphrase),
 }
 
@@ -35,8 +35,9 @@ impl OwnPassword {
     }
 }
 
-/// Reads the passwords by their public keys. A path that does not exist here is left out: it may be one of a container.
-/// Adds the keys that are switched off to `disabled`.
+/// Reads a definitions file, and returns the passwords by public key. Adds the keys of disabled validators to `disabled`.
+///
+/// A password file that does not exist is ignored, because its path may be valid only inside a container.
 pub(super) fn read(
     path: &Path,
     disabled: &mut BTreeSet<PublicKeyBytes>,
@@ -49,34 +50,47 @@ pub(super) fn read(
     let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
     let mut passwords = BTreeMap::new();
     let mut entry = BTreeMap::new();
-    let mut name = None;
+    let mut field_name = None;
+    // Depth 1 is the list of validators, and depth 2 is one validator's mapping, whose scalars alternate between name and value.
     let mut depth = 0;
     for event in Parser::new_from_str(&text) {
-        // The parser's own message may quote a part of a password.
-        match event.map_err(|error| unusable(format!("line {} is not YAML", error.marker().line())))?.0 {
-            Event::SequenceStart(..) | Event::MappingStart(..) => (depth, name) = (depth + 1, None),
+        // Report only the line number, because the parser's own message may quote a part of a password.
+        let (event, _) =
+            event.map_err(|error| unusable(format!("line {} is not YAML", error.marker().line())))?;
+        match event {
+            Event::SequenceStart(..) | Event::MappingStart(..) => {
+                depth += 1;
+                field_name = None;
+            }
             Event::SequenceEnd | Event::MappingEnd => {
                 depth -= 1;
                 if depth == 1 {
-                    let entry: BTreeMap<String, Zeroizing<String>> = std::mem::take(&mut entry);
-                    if entry.get("enabled").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
-                        disabled.extend(
-                            entry.get("voting_public_key").and_then(|key| key.parse::<PublicKeyBytes>().ok()),
-                        );
-                    }
+                    let entry = std::mem::take(&mut entry);
+                    disabled.extend(disabled_key_in(&entry));
                     passwords.extend(password_in(&entry));
                 }
             }
-            Event::Scalar(value, ..) if depth == 2 => match name.take() {
-                Some(name) => drop(entry.insert(name, Zeroizing::new(value.into_owned()))),
-                None => name = Some(value.into_owned()),
+            Event::Scalar(value, ..) if depth == 2 => match field_name.take() {
+                Some(name) => {
+                    entry.insert(name, Zeroizing::new(value.into_owned()));
+                }
+                None => field_name = Some(value.into_owned()),
             },
-            _ => name = None,
+            _ => field_name = None,
         }
     }
     Ok(passwords)
 }
 
+/// Returns the public key of a validator's entry, if the entry is disabled.
+fn disabled_key_in(entry: &BTreeMap<String, Zeroizing<String>>) -> Option<PublicKeyBytes> {
+    if !entry.get("enabled")?.eq_ignore_ascii_case("false") {
+        return None;
+    }
+    entry.get("voting_public_key")?.parse().ok()
+}
+
+/// Returns the public key and the password of a validator's entry. An existing password file takes precedence over an inline password.
 fn password_in(entry: &BTreeMap<String, Zeroizing<String>>) -> Option<(PublicKeyBytes, OwnPassword)> {
     let value = |name: &str| {
         entry.get(name).map(|value| value.as_str()).filter(|value| !matches!(*value, "" | "~" | "null"))

@@ -1,4 +1,4 @@
-//! From password to decryption key: normalization, then scrypt or PBKDF2, within bounds.
+//! Derives a keystore's decryption key from its password: Unicode normalization, then scrypt or PBKDF2 with bounded cost.
 
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -13,13 +13,13 @@ pub(super) const KEY_BYTES: usize = 32;
 /// A decryption key.
 pub(super) type Key = Zeroizing<[u8; KEY_BYTES]>;
 
-/// Twice the EIP's example (n = 2^18, r = 8).
+/// The memory limit for scrypt, which is twice what the example in EIP-2335 needs (n = 2^18, r = 8).
 const MAX_SCRYPT_MEMORY_BYTES: u64 = 512 << 20;
 
-/// Eight times the work of the EIP's example.
+/// The limit on scrypt's work n·r·p, which is eight times the work of the example in EIP-2335.
 const MAX_SCRYPT_BLOCKS: u64 = 1 << 24;
 
-/// 64 times the EIP's example.
+/// The limit on PBKDF2 rounds, which is 64 times the rounds of the example in EIP-2335.
 const MAX_PBKDF2_ROUNDS: u32 = 1 << 24;
 
 const MAX_SALT_BYTES: usize = 1024;
@@ -66,7 +66,7 @@ impl Kdf {
         }
     }
 
-    /// Refuses parameters outside the EIP or beyond all measure.
+    /// Refuses parameters that EIP-2335 does not allow, or that would take too much memory or time.
     pub(super) fn check(&self) -> Result<(), KeystoreFault> {
         let (dklen, salt) = match self {
             Kdf::Scrypt { params, .. } => (params.dklen, &params.salt),
@@ -84,7 +84,7 @@ impl Kdf {
         }
     }
 
-    /// Derives the key. The parameters have been checked.
+    /// Derives the decryption key from a normalized password. The parameters must have passed `check`.
     pub(super) fn derive(&self, password: &[u8]) -> Result<Key, KeystoreFault> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         match self {
@@ -117,7 +117,7 @@ impl Scrypt {
         self.checked().map(|_| ())
     }
 
-    /// RFC 7914: n is a power of two above one, r and p are positive.
+    /// Converts the parameters for the `scrypt` crate. RFC 7914 requires that n is a power of two above one, and that r and p are positive.
     fn checked(&self) -> Result<scrypt::Params, KeystoreFault> {
         let Scrypt { n, r, p, .. } = *self;
         let unsupported = || KeystoreFault::Unsupported(format!("scrypt with n = {n}, r = {r}, p = {p}"));
@@ -150,9 +150,9 @@ impl Pbkdf2 {
     }
 }
 
-/// The password as EIP-2335 wants it: NFKD, without control characters (C0, DEL, C1), as UTF-8.
+/// Normalizes a password as EIP-2335 requires: NFKD, without control characters (C0, DEL, C1), encoded as UTF-8.
 ///
-/// A line break at the end of a password file is thereby no part of the password.
+/// So a line break at the end of a password file is not part of the password.
 pub(super) fn normalized(password: &str) -> Zeroizing<Vec<u8>> {
     // Reserved ahead, so that growing does not leave copies behind: NFKD makes a character at most 18 times as long.
     let mut bytes = Zeroizing::new(Vec::with_capacity(18 * password.len()));

@@ -18,7 +18,7 @@ use super::{Keystore, KeystoreFault};
 use crate::Error;
 use crate::keyring::Keyring;
 
-/// Memory that decrypting may take at once, over all threads.
+/// The limit on the memory that all decrypting threads may use together.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 
 /// A secret and the file it came from.
@@ -26,22 +26,25 @@ const MAX_MEMORY_BYTES: u64 = 1 << 30;
 pub struct LoadedKeystore {
     /// The keystore file.
     pub path: PathBuf,
-    /// Its secret.
+    /// The decrypted secret key.
     pub secret: SecretKey,
 }
 
 /// The keystores of a directory, not decrypted yet.
 pub struct KeystoreDirectory {
     pub(super) keystores: Vec<Found>,
-    /// Opens the keystores that no password of their own opens.
+    /// The passphrase for the keystores that have no working password of their own.
     passphrase: Option<Passphrase>,
-    /// The latest password with its key. Keystores that were written together may have both in common.
+    /// A cache of the last password and its derived key. Keystores that were written together may share the password and the salt.
     derived: Mutex<Option<(Passphrase, Derived)>>,
 }
 
 impl KeystoreDirectory {
-    /// Reads the `keystore-*.json` of a directory, or without any the keystores of a validator client in it and below it, in the
-    /// order of the numbers in their names. The second part of the result is the files that are no keystores.
+    /// Reads a directory's keystores without decrypting them, sorted by the numbers in their names. Also returns an error for each unusable
+    /// keystore file.
+    ///
+    /// Takes the directory's `keystore-*.json` files. If there are none, searches the layouts of validator clients in and below the
+    /// directory.
     ///
     /// # Errors
     /// The directory cannot be read, or has too many files.
@@ -56,13 +59,16 @@ impl KeystoreDirectory {
         ))
     }
 
-    /// The same, if all files that are named like keystores are keystores.
+    /// Works like [`read`](KeystoreDirectory::read), but fails if any keystore file is unusable.
     pub(super) fn read_whole(
         directory: &Path,
         passphrase: Option<&Passphrase>,
     ) -> Result<KeystoreDirectory, Error> {
         let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        broken.into_iter().next().map_or(Ok(found), Err)
+        match broken.into_iter().next() {
+            Some(error) => Err(error),
+            None => Ok(found),
+        }
     }
 
     /// Each keystore's file, and the public key that it declares.
@@ -70,33 +76,32 @@ impl KeystoreDirectory {
         self.keystores.iter().map(|found| (found.path.as_path(), found.keystore.public_key()))
     }
 
-    /// Each keystore with its own password, if it has one, wherever a validator client keeps that. A password file that cannot be read
-    /// is an error.
+    /// Returns each keystore with its own password, if it has such a password. An unreadable password file yields an error.
     pub fn with_passwords(&self) -> impl Iterator<Item = Result<(&Keystore, Option<Passphrase>), Error>> {
-        self.keystores
-            .iter()
-            .map(|found| Ok((&found.keystore, found.password.as_ref().map(OwnPassword::read).transpose()?)))
+        self.keystores.iter().map(|found| {
+            let password = found.password.as_ref().map(OwnPassword::read).transpose()?;
+            Ok((&found.keystore, password))
+        })
     }
 
-    /// Forgets the keystores that declare a key which is not wanted.
+    /// Drops the keystores that declare an unwanted public key. Keystores that declare no key are kept.
     pub fn retain(&mut self, is_wanted: impl Fn(&PublicKeyBytes) -> bool) {
         self.keystores.retain(|found| found.keystore.public_key().is_none_or(|key| is_wanted(&key)));
     }
 
-    /// How many keystores have a password of their own on the disk, and how many have none.
+    /// Returns the number of keystores with their own password on disk, and the number without.
     pub fn own_passwords(&self) -> (usize, usize) {
         let with = self.keystores.iter().filter(|found| found.password.is_some()).count();
         (with, self.keystores.len() - with)
     }
 
-    /// Whether the passphrase opens the first keystore without a password of its own, or there is none.
+    /// Whether the passphrase opens the first keystore that has no password of its own. Also true if every keystore has its own password.
     pub fn accepts_passphrase(&self) -> bool {
         let first = self.keystores.iter().find(|found| found.password.is_none());
         first.is_none_or(|found| self.decrypt(found).is_ok())
     }
 
-    /// Decrypts the keystores into a keyring, on so many threads or fewer if memory is short. Tells `added` of each as soon as it can sign, or
-    /// why it cannot.
+    /// Decrypts the keystores into a keyring, on up to `threads` threads. Calls `added` with each keystore's result as soon as it is known.
     pub fn decrypt_into(
         &self,
         keyring: &Keyring,
@@ -104,24 +109,26 @@ impl KeystoreDirectory {
         added: impl Fn(Result<GroupKey, Error>) + Sync,
     ) {
         self.decrypt_each(threads, |loaded| {
-            added(loaded.and_then(|LoadedKeystore { path, secret }| {
+            let add_to_keyring = |LoadedKeystore { path, secret }| {
                 keyring.add(secret).map_err(|why| Error::InFile { path, why: Box::new(why) })
-            }));
+            };
+            added(loaded.and_then(add_to_keyring));
         });
     }
 
-    /// The public key of the secret in each keystore that opens.
+    /// Decrypts the keystores, and returns the public key of each secret by path. Keystores that do not decrypt are left out.
     pub fn opened_keys(&self, threads: usize) -> BTreeMap<PathBuf, PublicKeyBytes> {
         let keys = Mutex::new(BTreeMap::new());
         self.decrypt_each(threads, |loaded| {
-            let opened =
-                loaded.map(|loaded| (loaded.path, PublicKeyBytes(loaded.secret.public_key().to_bytes())));
-            keys.lock().extend(opened);
+            if let Ok(loaded) = loaded {
+                let key = PublicKeyBytes(loaded.secret.public_key().to_bytes());
+                keys.lock().insert(loaded.path, key);
+            }
         });
         keys.into_inner()
     }
 
-    /// Hands over each keystore as soon as it is decrypted.
+    /// Decrypts the keystores in parallel, and passes each result to `take` as soon as it is ready.
     pub(crate) fn decrypt_each(&self, threads: usize, take: impl Fn(Result<LoadedKeystore, Error>) + Sync) {
         let done = in_parallel(&self.keystores, self.threads(threads), |_, found| {
             take(self.decrypt(found));
@@ -130,47 +137,52 @@ impl KeystoreDirectory {
         done.expect("no item fails");
     }
 
-    /// Decrypts all keystores or fails, on as many threads as processors and memory allow. Calls `step` after each.
+    /// Decrypts all keystores in parallel, and fails if any keystore does not open. Calls `step` after each keystore.
     pub(super) fn decrypt_all(&self, step: impl Fn() + Sync) -> Result<Vec<LoadedKeystore>, Error> {
         in_parallel(&self.keystores, self.threads(processors()), |_, found| {
             self.decrypt(found).inspect(|_| step())
         })
     }
 
+    /// Returns the `wanted` number of threads, reduced so that their key derivations fit into `MAX_MEMORY_BYTES`.
     fn threads(&self, wanted: usize) -> usize {
         let memory = self.keystores.iter().map(|found| found.keystore.memory_bytes()).max().unwrap_or(0);
         let by_memory = usize::try_from(MAX_MEMORY_BYTES / memory.max(1)).unwrap_or(usize::MAX);
         wanted.min(by_memory).max(1)
     }
 
+    /// Decrypts one keystore with its own password, or else with the passphrase.
     fn decrypt(&self, found: &Found) -> Result<LoadedKeystore, Error> {
         let Found { path, password, .. } = found;
         let refused = |fault, password: &Passphrase| fault_of(path, with_reason(fault, password.expose()));
-        let by_own = |own: &OwnPassword| {
+        let with_own_password = |own: &OwnPassword| {
             let password = own.read()?;
             self.decrypt_with(found, &password).map_err(|fault| refused(fault, &password))
         };
-        let by_passphrase = || {
+        let with_passphrase = || {
             let missing =
                 || Error::NoPassword { keystore: path.clone(), password: path.with_extension("txt") };
             let passphrase = self.passphrase.as_ref().ok_or_else(missing)?;
             self.decrypt_with(found, passphrase).map_err(|fault| refused(fault, passphrase))
         };
         let secret = match password {
-            // A password file may be left over from the time before the passphrase.
-            Some(own) => by_own(own).or_else(|error| by_passphrase().map_err(|_| error))?,
-            None => by_passphrase()?,
+            // A password file may be left over from before a conversion, so also try the passphrase. If both fail, report the first error.
+            Some(own) => with_own_password(own).or_else(|error| with_passphrase().map_err(|_| error))?,
+            None => with_passphrase()?,
         };
         Ok(LoadedKeystore { path: path.clone(), secret })
     }
 
+    /// Decrypts a keystore with `passphrase`. Reuses the last derived key if the password and the parameters are the same.
     fn decrypt_with(&self, found: &Found, passphrase: &Passphrase) -> Result<SecretKey, KeystoreFault> {
         let kdf = &found.keystore.json.crypto.kdf;
-        let fits = |(known, derived): &(Passphrase, Derived)| {
-            derived.kdf == *kdf && known.expose() == passphrase.expose()
+        let cached = self.derived.lock().clone();
+        let derived = match cached {
+            Some((password, derived)) if derived.kdf == *kdf && password.expose() == passphrase.expose() => {
+                derived
+            }
+            _ => Derived::new(kdf.clone(), passphrase.expose())?,
         };
-        let known = self.derived.lock().clone().filter(fits).map(|(_, derived)| derived);
-        let derived = known.map_or_else(|| Derived::new(kdf.clone(), passphrase.expose()), Ok)?;
         let secret = found.keystore.decrypt_with(&derived);
         *self.derived.lock() = Some((passphrase.clone(), derived));
         secret
@@ -183,7 +195,7 @@ impl fmt::Debug for KeystoreDirectory {
     }
 }
 
-/// Whether the directory has a keystore, be it a damaged one.
+/// Whether the directory has any keystore, including a damaged keystore.
 pub fn has_keystores(directory: &Path) -> bool {
     layout::find(directory).is_ok_and(|(found, broken)| !found.is_empty() || !broken.is_empty())
 }
@@ -196,7 +208,7 @@ pub fn load_directory(directory: &Path) -> Result<Vec<LoadedKeystore>, Error> {
     load_directory_with(directory, None)
 }
 
-/// The same, with a passphrase for the keystores that have no password of their own.
+/// Works like [`load_directory`], but uses `passphrase` for the keystores that have no password of their own.
 ///
 /// # Errors
 /// As [`load_directory`].
@@ -207,10 +219,11 @@ pub fn load_directory_with(
     KeystoreDirectory::read_whole(directory, passphrase)?.decrypt_all(|| {})
 }
 
-/// Like [`load_directory_with`], but only for the wanted keys. Other files cannot fail it, unless they are keystores that hide their key.
+/// Works like [`load_directory_with`], but returns only the wanted keys. Unusable files and keystores that declare an unwanted key are
+/// ignored.
 ///
 /// # Errors
-/// The directory cannot be read, or such a keystore does not open.
+/// The directory cannot be read, or a keystore does not open although it declares a wanted key or no key.
 pub fn load_wanted(
     directory: &Path,
     passphrase: Option<&Passphrase>,
@@ -223,7 +236,7 @@ pub fn load_wanted(
     Ok(loaded)
 }
 
-/// Why a password is wrong, where its file shows it.
+/// Refines a `WrongPassword` fault if the password is empty, or begins or ends with whitespace.
 fn with_reason(fault: KeystoreFault, password: &str) -> KeystoreFault {
     let password = password.trim_matches(char::is_control);
     match fault {

@@ -1,4 +1,4 @@
-//! Reads and writes the small files of a directory of keystores, many at once.
+//! Helpers that read, write and sync the files of a keystore directory, and that process many files in parallel.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use super::KeystoreFault;
 use crate::Error;
 
-/// Reads a file up to one byte more than is allowed, which is enough to refuse it.
+/// Reads at most `max_bytes + 1` bytes of a file. The extra byte lets the caller detect a file that is too long.
 pub(super) fn read_limited(path: &Path, max_bytes: usize) -> Result<Zeroizing<Vec<u8>>, Error> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(max_bytes + 1));
     File::open(path)
@@ -39,7 +39,8 @@ pub(super) fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Works on so many items at once; stops at the first error, which is returned.
+/// Applies `work` to the items on up to `threads` threads, and returns the results in order. Stops early and returns the error if an item
+/// fails.
 pub(super) fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     threads: usize,

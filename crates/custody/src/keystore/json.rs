@@ -8,8 +8,7 @@ use super::{Hex, KeystoreFault};
 
 const VERSION: u64 = 4;
 
-/// A keystore file. Only what decrypts it is demanded: the rest is for people and for tools that derive keys, and some software
-/// leaves it out.
+/// The content of a keystore file. Only the fields needed for decryption are required, because some programs omit the other fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Json {
     pub(super) crypto: Crypto,
@@ -24,7 +23,7 @@ pub(super) struct Json {
     version: u64,
 }
 
-/// The three steps from password to secret.
+/// The keystore's three modules: key derivation, checksum and cipher.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Crypto {
     pub(super) kdf: Kdf,
@@ -32,7 +31,7 @@ pub(super) struct Crypto {
     pub(super) cipher: Cipher,
 }
 
-/// Tells a right password from a wrong one.
+/// The checksum module, which detects a wrong password.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Checksum {
     function: String,
@@ -41,7 +40,7 @@ pub(super) struct Checksum {
     pub(super) message: Hex,
 }
 
-/// Encrypts the secret.
+/// The cipher module, which holds the encrypted secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Cipher {
     function: String,
@@ -55,7 +54,7 @@ pub(super) struct CipherParams {
     pub(super) iv: Hex,
 }
 
-/// `{}`; whatever else is in it has no meaning.
+/// An empty parameter object. Unknown fields in it are ignored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct NoParams {}
 
@@ -66,23 +65,23 @@ impl Json {
             description: Some(String::new()),
             pubkey: Some(pubkey),
             path: Some(path.to_owned()),
-            // Charon writes it in upper case; readers take both.
+            // Charon writes the UUID in upper case, and other programs accept either case.
             uuid: Some(uuid::Uuid::new_v4().to_string().to_uppercase()),
             version: VERSION,
         }
     }
 
-    /// Refuses what could not be decrypted anyhow, or at too high a price.
+    /// Refuses a keystore that is unsupported or malformed, or whose decryption would be too costly.
     pub(super) fn check(&self) -> Result<(), KeystoreFault> {
         let Crypto { kdf, checksum, cipher } = &self.crypto;
         if self.version != VERSION {
             return Err(KeystoreFault::Unsupported(format!("keystore version {}", self.version)));
         }
-        require("checksum", &checksum.function, "sha256")?;
-        require("cipher", &cipher.function, "aes-128-ctr")?;
-        length("checksum", &checksum.message, 32)?;
-        length("iv", &cipher.params.iv, 16)?;
-        length("encrypted secret", &cipher.message, 32)?;
+        require_function("checksum", &checksum.function, "sha256")?;
+        require_function("cipher", &cipher.function, "aes-128-ctr")?;
+        require_length("checksum", &checksum.message, 32)?;
+        require_length("iv", &cipher.params.iv, 16)?;
+        require_length("encrypted secret", &cipher.message, 32)?;
         kdf.check()
     }
 }
@@ -100,14 +99,14 @@ impl Cipher {
     }
 }
 
-fn require(what: &str, found: &str, known: &str) -> Result<(), KeystoreFault> {
+fn require_function(what: &str, found: &str, known: &str) -> Result<(), KeystoreFault> {
     if found != known {
         return Err(KeystoreFault::Unsupported(format!("{what} {}", cluster::text::shown(found))));
     }
     Ok(())
 }
 
-fn length(what: &str, found: &Hex, bytes: usize) -> Result<(), KeystoreFault> {
+fn require_length(what: &str, found: &Hex, bytes: usize) -> Result<(), KeystoreFault> {
     if found.0.len() != bytes {
         return Err(KeystoreFault::Malformed(format!("{what} has {} bytes, not {bytes}", found.0.len())));
     }

@@ -22,23 +22,25 @@ use super::files::{fault_of, read_limited};
 use super::{Keystore, MAX_JSON_BYTES};
 use crate::Error;
 
-/// Holds all keystores of a directory while a conversion replaces them. As long as it exists, it alone counts.
+/// The subdirectory that holds all new keystores while a conversion replaces the old files. While it exists, readers use only this
+/// subdirectory.
 pub(super) const CONVERTED: &str = ".converted";
 
-/// Levels of directories that are searched. A client's data directory has its keystores three levels down.
+/// The maximum depth of the search. A validator client's data directory has its keystores three levels down.
 const MAX_DEPTH: usize = 4;
 
-/// Entries that are looked at below the directory.
+/// The maximum number of directory entries that the search examines.
 const MAX_ENTRIES: usize = 100_000;
 
-/// Files of clients that are named like the keystore of a validator: a withdrawal key, and the address of a remote signer.
+/// Files of validator clients that are named like keystores, but hold a withdrawal key or the address of a remote signer.
 const OTHER_KEYS: [&str; 2] = ["withdrawal-keystore.json", "remote_keystore.json"];
 
-/// The directories of those programs that lead to keystores. Any other may hold keys that were put away.
+/// The subdirectories in which validator clients keep their keystores. Other subdirectories are skipped, because they may hold retired
+/// keys.
 const DIRECTORIES: [&str; 7] =
     ["validators", "validator", "validator_keys", "keystores", "keys", "key-manager", "local"];
 
-/// A keystore where it was found.
+/// A keystore with its path and the location of its password.
 #[derive(Debug)]
 pub(super) struct Found {
     pub(super) path: PathBuf,
@@ -46,27 +48,32 @@ pub(super) struct Found {
     pub(super) password: Option<OwnPassword>,
 }
 
-/// Finds the keystores, in the order of the numbers in their names, and the files that should be keystores and are not.
+/// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> {
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
-    // Beside these, other files and directories are backups or of other nodes, and must not begin to sign.
+    // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not
+    // sign.
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
     let is_searched = paths.is_empty();
     let mut found = Vec::new();
     let mut broken = Vec::new();
-    let mut defined = BTreeMap::new();
-    let mut disabled = BTreeSet::new();
     if is_searched {
         paths = search(root, &mut broken)?;
     }
-    let of_root = root.join(definitions::NAME);
-    let beside = if !is_searched && of_root.is_file() { Some(of_root) } else { None };
-    for path in paths.extract_if(.., |path| name(path) == definitions::NAME).chain(beside) {
+    let mut definition_files: Vec<PathBuf> =
+        paths.extract_if(.., |path| name(path) == definitions::NAME).collect();
+    let definitions_in_root = root.join(definitions::NAME);
+    if !is_searched && definitions_in_root.is_file() {
+        definition_files.push(definitions_in_root);
+    }
+    let mut defined = BTreeMap::new();
+    let mut disabled = BTreeSet::new();
+    for path in definition_files {
         match definitions::read(&path, &mut disabled) {
             Ok(passwords) => defined.extend(passwords),
-            // The directory may not need it; a keystore that lacks its password says so.
+            // Only warn, because the definitions may not be needed. A keystore without a password reports its own error later.
             Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
         }
     }
@@ -84,25 +91,30 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> 
                 found.push(Found { path, keystore, password });
             }
             Err(error) if name(&path).contains("keystore") || is_named_by_key(&path) => broken.push(error),
-            // Deposits, settings and signing histories are JSON too.
+            // Ignore other JSON files, such as deposit data, settings and signing histories.
             Err(_) => {}
         }
     }
-    Ok((if is_searched { without_copies(found) } else { found }, broken))
+    if is_searched {
+        found = without_copies(found);
+    }
+    Ok((found, broken))
 }
 
-/// All files below the directory that may be keystores or definitions. Follows links, and enters each directory once.
+/// Returns all files below `root` that may be keystores or Lighthouse definitions. Follows links, but enters each directory only once.
 fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Error> {
     let mut files = Vec::new();
     let mut entered = BTreeSet::new();
-    let mut left = MAX_ENTRIES;
-    let mut waiting = VecDeque::from([(root.to_owned(), 0)]);
-    while let Some((directory, depth)) = waiting.pop_front() {
-        if !fs::canonicalize(&directory).is_ok_and(|real| entered.insert(real)) {
+    let mut remaining_entries = MAX_ENTRIES;
+    let mut queue = VecDeque::from([(root.to_owned(), 0)]);
+    while let Some((directory, depth)) = queue.pop_front() {
+        let Ok(canonical) = fs::canonicalize(&directory) else { continue };
+        let is_first_visit = entered.insert(canonical);
+        if !is_first_visit {
             continue;
         }
-        let paths = match entries(&directory, left + 1) {
-            // The root of a mounted disk has one that only root can read.
+        let paths = match entries(&directory, remaining_entries + 1) {
+            // A mounted disk has a `lost+found` directory that only root can read.
             Err(_) if name(&directory) == "lost+found" => continue,
             Err(error) => {
                 unreadable.push(error);
@@ -111,11 +123,11 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
             Ok(paths) => paths,
         };
         let too_many = || Error::ManyFiles { directory: root.to_owned(), most: MAX_ENTRIES };
-        left = left.checked_sub(paths.len()).ok_or_else(too_many)?;
+        remaining_entries = remaining_entries.checked_sub(paths.len()).ok_or_else(too_many)?;
         for path in paths.into_iter().filter(|path| !name(path).starts_with('.')) {
             let is_wanted = name(&path).ends_with(".json") || name(&path) == definitions::NAME;
             if path.is_dir() && depth < MAX_DEPTH && is_of_client(root, &path) {
-                waiting.push_back((path, depth + 1));
+                queue.push_back((path, depth + 1));
             } else if is_wanted && path.is_file() && !OTHER_KEYS.contains(&name(&path)) {
                 files.push(path);
             }
@@ -124,12 +136,14 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
     Ok(files)
 }
 
+/// Whether a validator client may keep keystores in `directory`.
 fn is_of_client(root: &Path, directory: &Path) -> bool {
-    // Teku takes all that is below its keys.
-    let is_tekus = |above: &Path| name(above) == "keys" && above.with_file_name("passwords").is_dir();
+    // Teku loads everything below its `keys` directory, which has a sibling called `passwords`.
+    let is_teku_keys =
+        |ancestor: &Path| name(ancestor) == "keys" && ancestor.with_file_name("passwords").is_dir();
     DIRECTORIES.contains(&name(directory))
         || name(directory).starts_with("0x")
-        || directory.ancestors().take_while(|above| above.starts_with(root)).any(is_tekus)
+        || directory.ancestors().take_while(|ancestor| ancestor.starts_with(root)).any(is_teku_keys)
 }
 
 fn entries(directory: &Path, most: usize) -> Result<Vec<PathBuf>, Error> {
@@ -140,18 +154,28 @@ fn entries(directory: &Path, most: usize) -> Result<Vec<PathBuf>, Error> {
     Ok(paths)
 }
 
-/// A client keeps a copy of what it has imported. Of the keystores of one key, the first with a password is taken.
+/// Keeps one keystore per public key, because a validator client keeps copies of imported keystores. Prefers the first keystore that has a
+/// password.
 fn without_copies(found: Vec<Found>) -> Vec<Found> {
     let with_password = found.iter().filter(|found| found.password.is_some());
-    let with_password: BTreeSet<_> = with_password.filter_map(|found| found.keystore.public_key()).collect();
-    let mut taken = BTreeSet::new();
-    let is_first = |found: &Found| {
-        let key = found.keystore.public_key();
-        key.is_none_or(|key| found.password.is_some() == with_password.contains(&key) && taken.insert(key))
-    };
-    found.into_iter().filter(is_first).collect()
+    let keys_with_password: BTreeSet<_> =
+        with_password.filter_map(|found| found.keystore.public_key()).collect();
+    let mut seen = BTreeSet::new();
+    let mut kept = Vec::new();
+    for candidate in found {
+        if let Some(key) = candidate.keystore.public_key() {
+            let has_better_copy = candidate.password.is_none() && keys_with_password.contains(&key);
+            if has_better_copy || seen.contains(&key) {
+                continue;
+            }
+            seen.insert(key);
+        }
+        kept.push(candidate);
+    }
+    kept
 }
 
+/// Finds a keystore's password: in a `.txt` file beside it, in Lighthouse's definitions, or in a validator client's password directory.
 fn password_of(
     root: &Path,
     keystore: &Path,
@@ -159,26 +183,35 @@ fn password_of(
     defined: &BTreeMap<PublicKeyBytes, OwnPassword>,
 ) -> Option<OwnPassword> {
     let beside = keystore.with_extension("txt");
-    // One that is there and cannot be read is reported when it is needed.
-    if !fs::metadata(&beside).is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+    // An unreadable password file still counts as present. The error is reported when the password is needed.
+    let is_missing = fs::metadata(&beside).is_err_and(|error| error.kind() == ErrorKind::NotFound);
+    if !is_missing {
         return Some(OwnPassword::File(beside));
     }
     if let Some(password) = key.and_then(|key| defined.get(&key)) {
         return Some(password.clone());
     }
-    let in_sibling = |directory: &Path| {
-        let above = directory
-            .file_name()
-            .and(directory.parent())
-            .map_or_else(|| directory.join(".."), Path::to_owned);
-        let relative = beside.strip_prefix(directory).ok()?;
-        let siblings = ["passwords", "secrets", &format!("{}-passwords", name(directory))]
-            .map(|sibling| above.join(sibling));
-        let by_key = key.map(|key| above.join("secrets").join(key.to_string()));
-        by_key.into_iter().chain(siblings.map(|sibling| sibling.join(relative))).find(|path| path.is_file())
-    };
     let mut directories = keystore.ancestors().skip(1).take_while(|directory| directory.starts_with(root));
-    directories.find_map(in_sibling).map(OwnPassword::File)
+    directories.find_map(|directory| password_in_sibling(directory, &beside, key)).map(OwnPassword::File)
+}
+
+/// Looks for a keystore's password file in the password directories beside `directory`, which is an ancestor of the keystore.
+///
+/// `txt_path` is the keystore's own path with the extension `.txt`.
+fn password_in_sibling(directory: &Path, txt_path: &Path, key: Option<PublicKeyBytes>) -> Option<PathBuf> {
+    let parent = match (directory.file_name(), directory.parent()) {
+        (Some(_), Some(parent)) => parent.to_owned(),
+        _ => directory.join(".."),
+    };
+    let relative = txt_path.strip_prefix(directory).ok()?;
+    let mut candidates = Vec::new();
+    if let Some(key) = key {
+        candidates.push(parent.join("secrets").join(key.to_string()));
+    }
+    for sibling in ["passwords", "secrets", &format!("{}-passwords", name(directory))] {
+        candidates.push(parent.join(sibling).join(relative));
+    }
+    candidates.into_iter().find(|path| path.is_file())
 }
 
 fn name(path: &Path) -> &str {
@@ -190,8 +223,9 @@ fn is_named_by_key(path: &Path) -> bool {
     stem.len() == 96 && stem.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// All parts of the file's name that are numbers; files without one come last. Tools that derive keys from a seed write a
-/// key's number before the time, which all have in common.
+/// Returns a sort key made of the numbers in a file's name. Names without a number sort last.
+///
+/// The deposit tool writes a key's index before the timestamp, so its keystores sort by index.
 fn numbers_of(path: &Path) -> (bool, Vec<u64>) {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let numbers: Vec<u64> = stem.split(['-', '_']).filter_map(|part| part.parse().ok()).collect();

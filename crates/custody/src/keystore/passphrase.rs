@@ -12,10 +12,10 @@ use super::files::read_limited;
 use super::{KeystoreFault, Protection};
 use crate::Error;
 
-/// Bytes that a password file may have.
+/// The size limit of a password file.
 const MAX_BYTES: usize = 64 * 1024;
 
-/// A password, usually the one of all keystores of a directory. It is wiped from memory with its last clone.
+/// A password, usually shared by all keystores of a directory. The text is wiped from memory when the last clone is dropped.
 #[derive(Clone)]
 pub struct Passphrase {
     text: Arc<Zeroizing<String>>,
@@ -28,7 +28,7 @@ impl Passphrase {
         Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
     }
 
-    /// Reads all of a file, for spaces may belong to the password. Line ends and a byte order mark do not count.
+    /// Reads a password file. Whitespace is kept, because it may belong to the password. Line ends and a byte order mark have no effect.
     ///
     /// # Errors
     /// The file cannot be read, is too long, or is not text.
@@ -50,27 +50,27 @@ impl Passphrase {
         Ok(Passphrase::new(const_hex::encode(Zeroizing::new(random::<16>()?).as_slice())))
     }
 
-    /// The secret itself. It must not reach any output.
+    /// Returns the secret text, which must never be printed or logged.
     pub fn expose(&self) -> &str {
         &self.text
     }
 
-    /// The file that it was read from.
+    /// Returns the file that the passphrase was read from, if any.
     pub fn file(&self) -> Option<&Path> {
         self.file.as_deref()
     }
 
-    /// The number of its characters that count: EIP-2335 drops control characters.
+    /// Returns the number of characters, without the control characters that EIP-2335 ignores.
     pub fn length(&self) -> usize {
         self.text.chars().filter(|character| !character.is_control()).count()
     }
 
-    /// Whether both open the same keystores.
+    /// Whether both passphrases are equal after normalization, and so open the same keystores.
     pub fn is_same(&self, other: &Passphrase) -> bool {
         normalized(&self.text) == normalized(&other.text)
     }
 
-    /// A key for other secrets than keystores, which is as costly to guess.
+    /// Derives a key from the passphrase with scrypt, to encrypt secrets other than keystores.
     pub(crate) fn stretched(&self, salt: [u8; 32]) -> Key {
         let derived = Derived::new(Kdf::new(Protection::Scrypt, salt), &self.text);
         derived.expect("these parameters are valid").key

@@ -11,17 +11,17 @@ use super::passphrase::Passphrase;
 use super::{Keystore, KeystoreFault, Protection};
 use crate::Error;
 
-/// Files that are synced at once. They wait for the disk, not for a processor.
+/// The number of files that are synced in parallel. Syncing waits for the disk, so this number can exceed the number of processors.
 const SYNCS_AT_ONCE: usize = 32;
 
 /// How the keystores of one directory are encrypted.
 pub(super) enum Encryption {
-    /// With one salt, so that a passphrase that is costly to guess opens any number of keystores in the time of one. A salt for
-    /// each would not slow a guesser, who needs only one keystore to test a guess.
+    /// All keystores use the passphrase and one salt, so one costly key derivation opens them all. Separate salts would not slow an
+    /// attacker, who needs only one keystore to test a guess.
     Passphrase(Derived),
-    /// With a random password each.
+    /// Each keystore has its own random password.
     OwnPasswords(Protection),
-    /// With one random password, of which each keystore has a copy beside it.
+    /// All keystores share one random password, and each has a copy of that password beside it.
     SharedPassword(Derived, Passphrase),
 }
 
@@ -40,12 +40,12 @@ impl Encryption {
         if passphrase.length() == 0 {
             return Err(KeystoreFault::NoPassword);
         }
-        // People choose it, so PBKDF2 is too cheap.
+        // A passphrase chosen by a person may be weak, so use scrypt instead of the cheaper PBKDF2.
         let protection = if protection == Protection::Insecure { protection } else { Protection::Scrypt };
         Derived::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
     }
 
-    /// The keystore of a secret, and its own password if it has one.
+    /// Encrypts a secret. Returns the keystore, and the password to store beside it unless the passphrase is used.
     pub(super) fn encrypt(
         &self,
         secret: &SecretKey,
@@ -67,14 +67,14 @@ impl Encryption {
 /// synced. Nothing is ever overwritten.
 ///
 /// # Errors
-/// A file exists already or cannot be written, or the system gives no random bytes. The directory is then incomplete
-/// and the caller's to remove.
+/// A file already exists or cannot be written, or the system gives no random bytes. The caller must then remove the incomplete directory.
 pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Protection) -> Result<(), Error> {
     write_directory_unless(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
 }
 
-/// The same, until it is told to stop; false if it was. Then, too, what is there is incomplete. With a passphrase, no password
-/// is written.
+/// Works like [`write_directory`], but stops early if `is_stopped` is set. Returns false in that case, and leaves the directory incomplete.
+///
+/// With a `passphrase`, no password files are written.
 ///
 /// # Errors
 /// As [`write_directory`], or the passphrase is empty.
@@ -86,8 +86,8 @@ pub fn write_directory_unless(
     is_stopped: &AtomicBool,
 ) -> Result<bool, Error> {
     let encryption = Encryption::new(protection, passphrase).map_err(|fault| fault_of(directory, fault))?;
-    let by_memory = if protection == Protection::Scrypt { 4 } else { usize::MAX };
-    let written = in_parallel(secrets, processors().min(by_memory), |index, secret| {
+    let memory_limited_threads = if protection == Protection::Scrypt { 4 } else { usize::MAX };
+    let written = in_parallel(secrets, processors().min(memory_limited_threads), |index, secret| {
         if is_stopped.load(Ordering::Relaxed) {
             return Ok(None);
         }
@@ -97,7 +97,8 @@ pub fn write_directory_unless(
         write_keystore(&path, &keystore, password.as_ref(), 0o444).map(Some)
     })?;
     let Some(written) = written.into_iter().collect::<Option<Vec<_>>>() else { return Ok(false) };
-    sync_all(directory, &written.concat()).map(|()| true)
+    sync_all(directory, &written.concat())?;
+    Ok(true)
 }
 
 /// Writes a keystore, and its own password beside it. Returns the files.
@@ -107,7 +108,7 @@ pub(super) fn write_keystore(
     password: Option<&Passphrase>,
     mode: u32,
 ) -> Result<Vec<PathBuf>, Error> {
-    // Whoever can read a keystore can guess at a passphrase that a person has chosen.
+    // A keystore under a passphrase must not be world-readable, because any reader could try to guess the passphrase.
     let mode = if password.is_none() && mode & 0o004 != 0 { mode & 0o700 } else { mode };
     write_once(path, keystore.to_json().as_bytes(), mode)?;
     let Some(password) = password else { return Ok(vec![path.to_owned()]) };
@@ -116,7 +117,7 @@ pub(super) fn write_keystore(
     Ok(vec![path.to_owned(), beside])
 }
 
-/// Syncs files together: one after the other, each would wait for the disk on its own.
+/// Syncs the files in parallel, which is faster than waiting for each in turn. Then syncs their directory.
 pub(super) fn sync_all(directory: &Path, files: &[PathBuf]) -> Result<(), Error> {
     in_parallel(files, SYNCS_AT_ONCE, |_, path| sync(path))?;
     sync(directory)

@@ -1,4 +1,4 @@
-//! Checks before SQLite opens the file: one process for each file, and an intact log.
+//! The checks that run before SQLite opens a ledger: no other process uses the file, and its header and write-ahead log are intact.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read as _};
@@ -13,7 +13,7 @@ const SQLITE_HEADER_BYTES: usize = 100;
 const APPLICATION_ID_AT: usize = 68;
 const FORMAT_VERSIONS: std::ops::Range<usize> = 18..20;
 
-/// How often a ledger is read if its node writes to it meanwhile.
+/// How many times a copy of the ledger is attempted while a running node keeps changing the file.
 const COPY_ATTEMPTS: usize = 20;
 
 /// A lock file beside the ledger, held by the operating system for this process.
@@ -46,28 +46,30 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Refuses files that are not ledgers, and damage that SQLite does not report. Returns whether there is a write-ahead log with
+/// Refuses a file that is not a ledger, or whose write-ahead log has damage that SQLite would not report. Returns whether the log has
 /// frames.
 pub(super) fn examine(path: &Path) -> Result<bool, Error> {
     let mut header = Vec::new();
     let file = File::open(path).map_err(|error| Error::io(path, "open", error))?;
-    // A directory opens, and then is as short as an empty file.
+    // Ignore a read error, such as for a directory. The header is then too short, and the next check refuses it.
     let _ = file.take(SQLITE_HEADER_BYTES as u64).read_to_end(&mut header);
     examine_header(path, &header)?;
     examine_log(path, &read_log(path)?)
 }
 
-/// The same checks on a copy in memory, for which a running node need not stop. Returns the database with its log merged into it.
+/// Copies a ledger into memory and checks the copy, while its node may be running.
+///
+/// Returns the database with the write-ahead log merged in, and whether that log had frames.
 pub(super) fn copy(path: &Path) -> Result<(Vec<u8>, bool), Error> {
-    let state = || {
-        [path.to_owned(), beside(path, "-wal")]
-            .map(|file| file.metadata().ok().map(|file| (file.len(), file.modified().ok())))
-    };
+    let size_and_time =
+        |file: &Path| file.metadata().ok().map(|metadata| (metadata.len(), metadata.modified().ok()));
+    let file_states = || [size_and_time(path), size_and_time(&beside(path, "-wal"))];
     for _ in 0..COPY_ATTEMPTS {
-        let before = state();
+        let before = file_states();
         let mut database = std::fs::read(path).map_err(|error| Error::io(path, "open", error))?;
         let log = read_log(path)?;
-        if state() != before {
+        // Retry if the node has written to either file during the copy.
+        if file_states() != before {
             continue;
         }
         examine_header(path, &database)?;
@@ -75,8 +77,10 @@ pub(super) fn copy(path: &Path) -> Result<(Vec<u8>, bool), Error> {
         if has_log {
             wal::merge(&mut database, &log);
         }
-        // SQLite opens a database in memory only if its header names no write-ahead log.
-        database.get_mut(FORMAT_VERSIONS).into_iter().for_each(|versions| versions.fill(1));
+        // SQLite cannot open an in-memory database in WAL mode, so set the header's format versions to 1 (no WAL).
+        if let Some(versions) = database.get_mut(FORMAT_VERSIONS) {
+            versions.fill(1);
+        }
         return Ok((database, has_log));
     }
     Err(Error::io(path, "copy", std::io::Error::other("it changes all the time")))

@@ -4,7 +4,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The XOR of the hashes of a set of rows. Adding and removing a row are the same operation.
 ///
-/// It detects accidents, not attacks: an attacker who can write the file can also write the digest.
+/// The digest detects accidental damage only. An attacker who can write the file can also write the digest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest(pub(super) [u8; 32]);
 
@@ -19,7 +19,7 @@ pub(super) enum Row<'a> {
 }
 
 impl Digest {
-    /// Adds the row, or removes it if it is included.
+    /// Adds the row to the digest, or removes the row if the digest already includes it.
     pub(super) fn toggle(&mut self, row: Row<'_>) {
         for (byte, other) in self.0.iter_mut().zip(row.hash()) {
             *byte ^= other;
@@ -40,17 +40,17 @@ impl Row<'_> {
                 hasher.update([1]);
                 hasher.update(id.to_be_bytes());
                 hasher.update(group_key);
-                floors.iter().for_each(|floor| number(&mut hasher, *floor));
+                floors.iter().for_each(|floor| hash_optional_number(&mut hasher, *floor));
             }
             Row::Attestation { id, validator, source, target, signing_root } => {
                 hasher.update([2]);
                 [id, validator, source, target].iter().for_each(|part| hasher.update(part.to_be_bytes()));
-                root(&mut hasher, signing_root);
+                hash_optional_root(&mut hasher, signing_root);
             }
             Row::Block { id, validator, slot, signing_root } => {
                 hasher.update([3]);
                 [id, validator, slot].iter().for_each(|part| hasher.update(part.to_be_bytes()));
-                root(&mut hasher, signing_root);
+                hash_optional_root(&mut hasher, signing_root);
             }
             Row::Handover { last_epoch, slots_per_epoch } => {
                 hasher.update([4]);
@@ -61,12 +61,12 @@ impl Row<'_> {
     }
 }
 
-fn number(hasher: &mut Sha256, value: Option<i64>) {
+fn hash_optional_number(hasher: &mut Sha256, value: Option<i64>) {
     hasher.update([u8::from(value.is_some())]);
     hasher.update(value.unwrap_or_default().to_be_bytes());
 }
 
-fn root(hasher: &mut Sha256, value: Option<&[u8; 32]>) {
+fn hash_optional_root(hasher: &mut Sha256, value: Option<&[u8; 32]>) {
     hasher.update([u8::from(value.is_some())]);
     hasher.update(value.unwrap_or(&[0; 32]));
 }

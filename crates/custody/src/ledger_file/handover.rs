@@ -1,4 +1,4 @@
-//! The promised handover in the ledger file: a table that exists only as long as the promise does.
+//! Stores a promised handover in the ledger file. The handover's table exists only while there is a promise.
 
 use eth::Epoch;
 use rusqlite::Connection;
@@ -8,7 +8,7 @@ use super::State;
 use super::digest::{Digest, Row};
 use super::schema::{CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, rust_number, sql_number, version_of};
 
-/// The handover in the file, if there is one.
+/// Reads the promised handover, if there is a promise, and adds its row to `digest`.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
     if version_of(connection)? != HANDOVER_VERSION {
         return Ok(None);

@@ -18,8 +18,8 @@ use super::schema::{APPLICATION_ID, HANDOVER_VERSION, SCHEMA_VERSION, TABLES, ve
 use super::{Owner, SqliteStore};
 use crate::Error;
 
-/// Pages in the log at which SQLite merges it into the database by itself. [`SqliteStore::start_log`] does so long before; this only
-/// limits the log (64 MiB).
+/// The size of the write-ahead log, in pages, at which SQLite checkpoints automatically (64 MiB). This is only a backstop, because
+/// [`SqliteStore::start_log`] normally checkpoints much earlier.
 const CHECKPOINT_PAGES: u32 = 16_384;
 
 pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
@@ -37,7 +37,7 @@ pub(super) fn require_room(path: &Path) -> Result<(), Error> {
     if path.symlink_metadata().is_ok() {
         return Err(Error::LedgerExists { path: path.to_owned() });
     }
-    // SQLite would apply its commits to the new file.
+    // Refuse a leftover write-ahead log, because SQLite would apply its commits to the new ledger.
     let log = beside(path, "-wal");
     if log.symlink_metadata().is_ok() {
         return Err(Error::LedgerLogLeft { path: log });
@@ -45,7 +45,7 @@ pub(super) fn require_room(path: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// The file itself: SQLite keeps the log in its directory, not in that of a link.
+/// Checks that the ledger exists, and resolves links in its path. SQLite keeps the write-ahead log beside the real file.
 fn find(path: &Path) -> Result<PathBuf, Error> {
     if !path.try_exists().map_err(|error| Error::io(path, "look for", error))? {
         return Err(Error::LedgerMissing { path: path.to_owned() });
@@ -53,7 +53,8 @@ fn find(path: &Path) -> Result<PathBuf, Error> {
     path.canonicalize().map_err(|error| Error::io(path, "look for", error))
 }
 
-/// The store of the copy never leaves this function, because its commits would reach no disk.
+/// Checks an in-memory copy of the ledger, and returns its contents. The copy's store must not be returned, because its commits would never
+/// reach the disk.
 pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
     let path = &find(path)?;
     let (database, has_log) = access::copy(path)?;
@@ -61,15 +62,20 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
         let mut connection = Connection::open_in_memory()?;
         connection.deserialize_read_exact("main", &database[..], database.len(), true)?;
         connection.pragma_update(None, "trusted_schema", false)?;
-        connection.pragma_update(None, "cell_size_check", true).map(|()| connection)
+        connection.pragma_update(None, "cell_size_check", true)?;
+        Ok(connection)
     };
-    let (store, contents) = read(path, in_memory().map_err(|error| refusal(path, error))?, has_log, None)?;
-    owner.map(|owner| store.new_validators_of(owner)).transpose()?;
+    let connection = in_memory().map_err(|error| refusal(path, error))?;
+    let (store, contents) = read(path, connection, has_log, None)?;
+    if let Some(owner) = owner {
+        // This call fails if the ledger belongs to another owner.
+        store.new_validators_of(owner)?;
+    }
     Ok(contents)
 }
 
 pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
-    // This comes before the lock file, which must not be created for a missing ledger.
+    // Find the ledger before taking its lock, so that no lock file is created for a missing ledger.
     let path = &find(path)?;
     match Lock::take(path) {
         Err(Error::Io { cause, .. }) if owner.is_none() && cause.kind() == ErrorKind::ReadOnlyFilesystem => {
@@ -84,7 +90,7 @@ fn open_locked(path: &Path, owner: Option<&Owner>, lock: Lock) -> Result<SqliteS
     let connection =
         connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(|error| refusal(path, error))?;
     let (mut store, contents) = read(path, connection, has_log, Some(lock))?;
-    // Nothing was written so far, so a refused file stays unchanged.
+    // All checks come before the first write, so a refused file stays unchanged.
     match owner {
         Some(owner) => store.adopt(owner, contents)?,
         None => store.begin(store.lock_hash, contents)?,
@@ -92,7 +98,7 @@ fn open_locked(path: &Path, owner: Option<&Owner>, lock: Lock) -> Result<SqliteS
     Ok(store)
 }
 
-/// Opens a ledger on a disk that is mounted read-only, if its node closed it.
+/// Opens a ledger on a read-only disk. Fails unless the ledger was closed cleanly.
 fn open_to_read(path: &Path) -> Result<SqliteStore, Error> {
     if access::examine(path)? {
         return Err(Error::LedgerNotClosed { path: path.to_owned() });
@@ -117,6 +123,7 @@ fn read(
 ) -> Result<(SqliteStore, Contents), Error> {
     examine_database(path, &connection)?;
     let header = Header::read(&connection).map_err(|error| refusal(path, error))?;
+    // An open ledger has its latest records in the write-ahead log. Without that log, the node could sign a slashable message.
     if header.is_in_use && !has_log {
         return Err(Error::LedgerLogMissing { path: path.to_owned() });
     }
@@ -146,12 +153,12 @@ fn connect(path: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
     connection.pragma_update(None, "trusted_schema", false)?;
     connection.pragma_update(None, "cell_size_check", true)?;
     connection.pragma_update(None, "synchronous", "FULL")?;
-    // On macOS a plain fsync does not reach the platter.
+    // On macOS, a plain fsync does not flush the drive's cache.
     connection.pragma_update(None, "fullfsync", true)?;
     connection.pragma_update(None, "checkpoint_fullfsync", true)?;
-    // Closing keeps the log, unless `finish` allows to delete it.
+    // Keep the write-ahead log when the connection closes. `finish` lifts this setting for a clean shutdown.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
-    // A transaction then writes its pages to the log in rising order, as `wal.rs` expects.
+    // Without cache spilling, a transaction writes its pages to the log in ascending order, which `wal.rs` relies on.
     connection.pragma_update(None, "cache_spill", false)?;
     connection.pragma_update_and_check(None, "journal_mode", "WAL", |row| row.get::<_, String>(0))?;
     connection.pragma_update_and_check(None, "wal_autocheckpoint", CHECKPOINT_PAGES, |_| Ok(()))?;
@@ -172,7 +179,7 @@ fn examine_database(path: &Path, connection: &Connection) -> Result<(), Error> {
     }
 }
 
-/// The row about the file itself.
+/// The single row of the `ledger` table, which describes the file itself.
 struct Header {
     genesis_validators_root: Root,
     lock_hash: Root,
@@ -195,7 +202,7 @@ impl Header {
 }
 
 impl SqliteStore {
-    /// Checks that the file belongs to the owner. Returns the owner's validators that it does not know.
+    /// Checks that the ledger belongs to `owner`. Returns the owner's validators that the ledger does not know yet.
     fn new_validators_of(&self, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
         let found = self.genesis_validators_root;
         let expected = owner.genesis_validators_root;
@@ -208,7 +215,8 @@ impl SqliteStore {
         if !self.validators.is_empty() && added.len() == owned.len() {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // Under the new lock the promise cannot be dropped, which would free the old shares, nor kept, which would bind the new ones.
+        // A ledger with a promised handover cannot move to another lock. Dropping the promise would let the old shares sign again, and
+        // keeping the promise would stop the new shares.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -228,10 +236,10 @@ impl SqliteStore {
         self.begin(owner.lock_hash, contents)
     }
 
-    /// Makes all that was read durable and the file ready for single-sync commits.
+    /// Makes the contents that were read durable, records the owner, and prepares the file so that each commit needs only one sync.
     fn begin(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // This merges and syncs what an earlier process wrote but failed to sync. The in-use mark is cleared first, because it must
-        // not be set with an empty log.
+        // The checkpoint syncs whatever an earlier process wrote but failed to sync. Clear the in-use mark first, because a set mark with
+        // an empty log would look like a lost log.
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
         self.record_owner(lock_hash)?;
@@ -242,15 +250,18 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Merges the log into the database, then begins a new log. Its first commit needs a second sync for the header, so that is done
-    /// here, where no duty waits.
+    /// Merges the write-ahead log into the database, and begins a new log.
+    ///
+    /// The first commit to a new log needs an extra sync for the log's header. This function makes that commit, so that no duty has to wait
+    /// for it.
     pub(super) fn start_log(&mut self) -> Result<(), StoreError> {
         self.checkpoint("PASSIVE")?;
-        // SQLite skips the update of a row that stays the same, but always writes the page with the version.
+        // Rewrite the schema version to force a commit. SQLite would skip the update of an unchanged row, but always writes this page.
         self.change(|connection, _| connection.pragma_update(None, "user_version", version_of(connection)?))
     }
 
-    /// Merges the log, so that only the database remains. If the disk fails, the next opening reads the log.
+    /// Merges the write-ahead log, so that only the database file remains after closing. If the disk fails, the log stays for the next
+    /// opening.
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
@@ -269,6 +280,7 @@ impl SqliteStore {
         let old = self.lock_hash;
         let added = self.added.clone();
         self.change(|connection, state| {
+            // Replace the header row in the digest: toggle the old row out, and the new row in.
             for hash in [old, lock_hash] {
                 let genesis_validators_root = network.as_bytes();
                 let lock_hash = hash.as_bytes();
@@ -313,11 +325,11 @@ fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
         checkpoint(&connection, "TRUNCATE")
     };
     write().map_err(failed)?;
-    // Closing deletes the empty log.
+    // Let SQLite delete the empty write-ahead log on closing.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false).map_err(failed)?;
     connection.close().map_err(|(_, error)| failed(error))?;
     let file = File::open(draft).map_err(|error| Error::io(draft, "open", error))?;
-    private(&file).and_then(|()| file.sync_all()).map_err(|error| Error::io(draft, "sync", error))
+    restrict_to_owner(&file).and_then(|()| file.sync_all()).map_err(|error| Error::io(draft, "sync", error))
 }
 
 fn remove_leftovers(draft: &Path) -> Result<(), Error> {
@@ -341,12 +353,12 @@ pub(crate) fn sync_directory_of(path: &Path) -> Result<(), Error> {
         .map_err(|error| Error::io(&directory, "sync the directory", error))
 }
 
-fn private(file: &File) -> std::io::Result<()> {
+fn restrict_to_owner(file: &File) -> std::io::Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
     file.set_permissions(std::fs::Permissions::from_mode(0o600))
 }
 
-/// Turns an SQLite error into one with a remedy for the operator.
+/// Converts an SQLite error into an error with advice for the operator.
 pub(super) fn refusal(path: &Path, error: rusqlite::Error) -> Error {
     let path = path.to_owned();
     match error.sqlite_error_code() {
@@ -355,7 +367,7 @@ pub(super) fn refusal(path: &Path, error: rusqlite::Error) -> Error {
             Error::LedgerCorrupt { path, what: error.to_string() }
         }
         Some(_) => Error::LedgerDisk { path, cause: error },
-        // Columns of the wrong type or a missing row.
+        // An error without an SQLite code means that a column has the wrong type, or that a row is missing.
         None => Error::LedgerCorrupt { path, what: error.to_string() },
     }
 }

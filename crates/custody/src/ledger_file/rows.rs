@@ -21,7 +21,7 @@ pub(super) struct Validator {
 
 impl Validator {
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
-        // Numbers that do not fit were refused when the floor was set.
+        // The conversion cannot fail, because `set_floor` has already refused numbers that do not fit.
         let floors = floors_of(&self.floor).unwrap_or_default();
         Row::Validator { id: self.id, group_key: key.0.as_bytes(), floors }
     }

@@ -10,8 +10,9 @@ pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 /// The version of a ledger that has promised no handover.
 pub(super) const SCHEMA_VERSION: i32 = 1;
 
-/// The version of one that has: the same tables and that of [`CREATE_HANDOVER`]. A release that does not know of handovers,
-/// and would break the promise, does not know the version either and refuses the file.
+/// The schema version of a ledger with a promised handover, which has the additional table of [`CREATE_HANDOVER`].
+///
+/// An older release would ignore the promise. The higher version makes such a release refuse the file.
 pub(super) const HANDOVER_VERSION: i32 = 2;
 
 /// The schema version of a file.
@@ -19,10 +20,10 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
-/// Permits only add records. `compact` deletes those below their validator's floor.
+/// The ledger's tables. Permits only add records, and `compact` deletes the records below their validator's floor.
 ///
-/// `ledger.in_use` is 1 while a process has the ledger open. It is in the database file before the first record is in the write-ahead
-/// log, so a database without its log is detected.
+/// `ledger.in_use` is 1 while a process has the ledger open. This mark reaches the database file before any record reaches the write-ahead
+/// log, so a lost log can be detected.
 ///
 /// `ledger.digest` is the XOR of the SHA-256 of every row of every table, so that changes by other programs are detected when the file
 /// is opened.
@@ -56,7 +57,7 @@ pub(super) const TABLES: &str = "
     ) STRICT;
 ";
 
-/// Creates the table of the promised handover, in the transaction that writes it. `turn` is its name in files of users.
+/// Creates the table of the promised handover. The table is called `turn` because existing ledger files use that name.
 pub(super) const CREATE_HANDOVER: &str = "
     CREATE TABLE turn (
         id INTEGER PRIMARY KEY CHECK (id = 1),
@@ -66,18 +67,18 @@ pub(super) const CREATE_HANDOVER: &str = "
     PRAGMA user_version = 2;
 ";
 
-/// Leaves the file as it was before the handover was promised.
+/// Removes the table of the promised handover, and restores schema version 1.
 pub(super) const DROP_HANDOVER: &str = "
     DROP TABLE turn;
     PRAGMA user_version = 1;
 ";
 
-/// A number as SQLite stores it. The ledger refuses numbers of 2^63 and more, so a larger one is a bug.
+/// Converts a number for SQLite. The ledger refuses numbers of 2^63 and above, so a failure here is a bug.
 pub(super) fn sql_number(number: u64) -> rusqlite::Result<i64> {
     i64::try_from(number).map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))
 }
 
-/// A floor as its three columns.
+/// Converts a floor into its three columns: source epoch, target epoch and slot.
 pub(super) fn floors_of(floor: &Floor) -> rusqlite::Result<[Option<i64>; 3]> {
     let source = floor.vote.map(|vote| sql_number(vote.source.0)).transpose()?;
     let target = floor.vote.map(|vote| sql_number(vote.target.0)).transpose()?;
@@ -98,7 +99,7 @@ pub(super) fn floor_of([source, target, slot]: [Option<i64>; 3]) -> Floor {
     Floor { vote, block: slot.map(|slot| Slot(rust_number(slot))) }
 }
 
-/// The number in a column. Phalanx writes no negative ones, and the digest detects others.
+/// Converts a column's number. Phalanx never writes a negative number, and the digest detects a number that has been altered.
 pub(super) fn rust_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

@@ -1,8 +1,8 @@
 //! Checks SQLite's write-ahead log for damage, since SQLite uses its valid prefix and silently drops the rest.
 //!
-//! The log's format is public (sqlite.org/fileformat2.html, section 4). Every commit is synced before the next one
-//! begins, so a crash or power loss can only damage the newest one. If more than one transaction lies at or after the first
-//! damaged frame, durable data was lost.
+//! The log's format is public (sqlite.org/fileformat2.html, section 4). Every commit is synced before the next commit begins, so a crash or
+//! power loss can damage only the newest transaction. If the frames from the first damaged frame onwards belong to more than one
+//! transaction, durable data has been lost.
 
 const HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
@@ -12,9 +12,9 @@ const MAGIC_BIG_ENDIAN: u32 = 0x377f_0683;
 /// The state of a write-ahead log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wal {
-    /// Missing, or too short for a single frame.
+    /// The log is missing, or too short for a single frame.
     Empty,
-    /// Whole commits, and possibly one at the end that never completed.
+    /// The log has intact commits, possibly followed by one interrupted transaction.
     Sound,
     /// Completed commits lie at or after a damaged frame. SQLite would drop them.
     Damaged,
@@ -36,24 +36,29 @@ pub(super) fn examine(log: &[u8]) -> Wal {
     }
 }
 
-/// Puts the whole commits of a log that is not [`Wal::Empty`] into the bytes of its database, as SQLite's checkpoint would.
+/// Applies the log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be [`Wal::Empty`].
 pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     let Some(header) = Header::read(log) else { return };
     let (frames, _, committed) = header.frames(log);
     let Some(last) = frames[..committed].last() else { return };
-    // Each page is in the database or in the log, so a damaged number cannot take more memory than the files have.
+    // The last commit frame states the database's size in pages. Limit that size to the two files' total, so that a damaged number cannot
+    // exhaust memory.
     let bytes = (word(last, 4) as usize).saturating_mul(header.page_bytes).min(database.len() + log.len());
     database.resize(bytes, 0);
     let mut pages: Vec<&mut [u8]> = database.chunks_exact_mut(header.page_bytes).collect();
     for frame in &frames[..committed] {
-        if let Some(page) = (page_of(frame) as usize).checked_sub(1).and_then(|at| pages.get_mut(at)) {
+        // Page numbers start at 1.
+        let Some(index) = (page_of(frame) as usize).checked_sub(1) else { continue };
+        if let Some(page) = pages.get_mut(index) {
             page.copy_from_slice(&frame[FRAME_HEADER_BYTES..]);
         }
     }
 }
 
-/// Whether the frames after the last whole commit can be the rest of a single interrupted one: its pages rise, and only its last frame
-/// marks a commit. Frames of an earlier use of the file have other salts.
+/// Whether `tail`, the frames after the last complete commit, can be a single interrupted transaction.
+///
+/// Within one transaction, the page numbers ascend, and only the last frame is a commit frame. `damaged` is the index of the first damaged
+/// frame. Frames with other salts are left over from an earlier log, and are skipped.
 fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     let mut last_page = 0;
     let mut is_complete = false;
@@ -62,6 +67,7 @@ fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
             return false;
         }
         is_complete = is_commit(frame);
+        // The page number of the damaged frame cannot be trusted.
         if number != damaged {
             if page_of(frame) <= last_page {
                 return false;
@@ -96,7 +102,7 @@ impl Header {
         Some(Header { page_bytes, salts, sum, is_big_endian })
     }
 
-    /// All frames, how many of them are valid, and how many belong to whole commits.
+    /// Splits the log into frames. Returns the frames, the number of leading valid frames, and the number of frames in complete commits.
     fn frames<'a>(&self, log: &'a [u8]) -> (Vec<&'a [u8]>, usize, usize) {
         let frames: Vec<&[u8]> =
             log[HEADER_BYTES..].chunks_exact(FRAME_HEADER_BYTES + self.page_bytes).collect();
@@ -130,7 +136,7 @@ impl Header {
     }
 }
 
-/// The last frame of a transaction has the size of the database after it.
+/// Whether the frame ends a transaction. Only a commit frame has a non-zero database size in its second word.
 fn is_commit(frame: &[u8]) -> bool {
     word(frame, 4) != 0
 }
