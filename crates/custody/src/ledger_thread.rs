@@ -129,7 +129,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         match message {
             Message::Check(request, answer) => {
-                let verdicts = match &mut self.ledger {
+                let verdicts = match &self.ledger {
                     Some(ledger) => ledger.check(&request),
                     None => vec![Err(Refusal::LedgerClosed); request.items.len()],
                 };

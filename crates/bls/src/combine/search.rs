@@ -13,8 +13,8 @@
 
 use std::collections::BTreeMap;
 
+use super::Combination;
 use super::task::PartialStatus;
-use super::{Candidate, Combination};
 use crate::ShareIndex;
 use crate::batch::Entry;
 use crate::signature::is_identity;
