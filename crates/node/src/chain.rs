@@ -12,7 +12,6 @@ mod fetch_log;
 mod gloas_block;
 mod heads;
 mod inclusion;
-mod life;
 mod liveness;
 mod open_epochs;
 pub(crate) mod pace;
@@ -21,6 +20,7 @@ mod publish;
 mod silence;
 mod slashings;
 mod subscriptions;
+mod validator_status;
 mod validators;
 
 use std::collections::{BTreeMap, BTreeSet};

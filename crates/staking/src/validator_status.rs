@@ -22,5 +22,5 @@ mod transaction;
 pub use exits::{exit_forecast, sync_committee_warning};
 pub use facts::Facts;
 pub use requests::{Action, Checked, Named, Request};
-pub use stages::lives;
+pub use stages::summaries;
 pub use transaction::{Transaction, fee_to_offer};

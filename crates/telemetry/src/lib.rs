@@ -29,7 +29,6 @@ pub mod exits;
 pub mod gloas;
 mod health;
 pub mod history;
-pub mod life;
 pub mod logging;
 mod losses;
 pub mod metrics;
@@ -42,6 +41,7 @@ pub mod protocol;
 pub mod starting;
 pub mod status;
 pub mod usage;
+pub mod validator_status;
 mod verdict;
 
 pub use dashboard::fetch_status;

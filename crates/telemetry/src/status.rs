@@ -25,7 +25,7 @@ use qbft::PeerIndex;
 use signer::{Assignment, VALIDATOR_CLIENT};
 
 use crate::history::History;
-use crate::life::ValidatorLife;
+use crate::validator_status::ValidatorSummary;
 use earnings::{Fee, Summary};
 
 pub use builders::{BuilderStatus, LostBids};
@@ -132,7 +132,7 @@ pub struct Status {
     /// The names and validators of the node's own signers, if it has any.
     signers: OnceLock<Arc<Assignment>>,
     /// Where each validator stands in its life.
-    validators: Mutex<Arc<Vec<ValidatorLife>>>,
+    validators: Mutex<Arc<Vec<ValidatorSummary>>>,
     /// The state of the key shares in words, unless they are current.
     pub shares: Mutex<Option<SharesNotice>>,
     /// The slashed validators that hold the brake.
@@ -355,12 +355,12 @@ impl Status {
     }
 
     /// Replaces the stages of the validators.
-    pub fn set_validators(&self, validators: Arc<Vec<ValidatorLife>>) {
+    pub fn set_validators(&self, validators: Arc<Vec<ValidatorSummary>>) {
         *self.validators.lock() = validators;
     }
 
     /// Where each validator of the lock stands, in the lock's order. It is empty until a beacon node has answered.
-    pub fn validators(&self) -> Arc<Vec<ValidatorLife>> {
+    pub fn validators(&self) -> Arc<Vec<ValidatorSummary>> {
         Arc::clone(&self.validators.lock())
     }
 

@@ -22,9 +22,9 @@ use self::facts::{Age, NodeFacts, Wait};
 pub(crate) use self::facts::{Facts, Tally, operators};
 pub(crate) use self::troubles::{Subject, Trouble};
 use crate::beacon_nodes as words;
-use crate::life::Stage;
 use crate::metrics::{Identity, Metrics};
 use crate::status::{Readiness, Status};
+use crate::validator_status::Stage;
 
 /// A peer does not sign if the attestations that lack its signature span this many slots. One or two may be lost on the way.
 const UNSIGNED_SLOTS: u64 = 3;

@@ -171,7 +171,7 @@ impl Parts<'_> {
         tasks.spawn("the task that checks the inclusion of duties", chain.clone().watch_inclusion());
         tasks.spawn("the task that publishes complete exits", chain.clone().watch_exits());
         tasks.spawn("the task that follows the gas limit schedule", chain.clone().watch_gas_limit_schedule());
-        tasks.spawn("the task that follows the validators' stages", chain.clone().watch_lives(lock));
+        tasks.spawn("the task that follows the validators' stages", chain.clone().watch_validators(lock));
         tasks.spawn(
             "the task that follows the fork schedule",
             beacon_nodes.watch(known, self.restart.clone(), Arc::clone(&self.status)),

@@ -11,7 +11,7 @@ use cluster::network::{KNOWN, REHEARSAL};
 use cluster::words::eth;
 use cluster::{FULL_DEPOSIT, GroupKey, Lock, shown_address};
 use eth::{Address, Hash32, ValidatorIndex};
-use telemetry::life::CredentialKind;
+use telemetry::validator_status::CredentialKind;
 
 use super::exits::{exit_forecast, of_age, withdrawn_from};
 use super::facts::{Facts, named};

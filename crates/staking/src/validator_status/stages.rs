@@ -3,14 +3,18 @@
 use beacon::api::{Validator, ValidatorStatus};
 use cluster::{Balance, GroupKey, Lock};
 use eth::{Address, Epoch};
-use telemetry::life::{CredentialKind, NextStage, Stage, ValidatorLife};
+use telemetry::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
 
 use super::facts::Facts;
 use super::rules::{after, sum};
 
 /// Where each validator of the lock stands, in the lock's order. `fee_recipient` says where its fees go now.
-pub fn lives(lock: &Lock, facts: &Facts, fee_recipient: impl Fn(&GroupKey) -> Address) -> Vec<ValidatorLife> {
-    let life = |(position, validator): (usize, &cluster::Validator)| {
+pub fn summaries(
+    lock: &Lock,
+    facts: &Facts,
+    fee_recipient: impl Fn(&GroupKey) -> Address,
+) -> Vec<ValidatorSummary> {
+    let summary = |(position, validator): (usize, &cluster::Validator)| {
         let key = validator.group_key;
         let known = facts.validators.get(&key);
         let queued = still_queued(facts, &key);
@@ -34,7 +38,7 @@ pub fn lives(lock: &Lock, facts: &Facts, fee_recipient: impl Fn(&GroupKey) -> Ad
         };
         let is_leaving = matches!(stage, Stage::Exiting | Stage::Exited);
         let target = known.and_then(|known| facts.consolidations.as_ref()?.get(&known.index).copied());
-        ValidatorLife {
+        ValidatorSummary {
             key,
             index: known.map(|known| known.index),
             stage,
@@ -47,7 +51,7 @@ pub fn lives(lock: &Lock, facts: &Facts, fee_recipient: impl Fn(&GroupKey) -> Ad
             fee_recipient: fee_recipient(&key),
         }
     };
-    lock.validators.iter().enumerate().map(life).collect()
+    lock.validators.iter().enumerate().map(summary).collect()
 }
 
 /// The validator's deposits that still wait. `None` if the queue is unread, or lacked a deposit that was credited since.

@@ -11,7 +11,7 @@ use beacon::api::{Details, Validator, ValidatorStatus as Status};
 use beacon::client::{PendingDeposit, PendingWithdrawal};
 use cluster::{GroupKey, Lock, withdrawal_credentials};
 use eth::{Address, DepositData, Epoch, Fork, Hash32, Preset, PublicKeyBytes, Slot, Spec, ValidatorIndex};
-use telemetry::life::{CredentialKind, Stage, ValidatorLife};
+use telemetry::validator_status::{CredentialKind, Stage, ValidatorSummary};
 
 use super::rules::{ETH, Rules};
 use super::*;
@@ -101,14 +101,14 @@ impl Scene {
             Some(vec![PendingWithdrawal { validator_index, amount: whole_eth * ETH, withdrawable_epoch }]);
     }
 
-    fn life(&self) -> ValidatorLife {
-        lives(&self.lock, &self.facts, |_| STRANGER).remove(0)
+    fn summary(&self) -> ValidatorSummary {
+        summaries(&self.lock, &self.facts, |_| STRANGER).remove(0)
     }
 
     /// The stage of validator 0, and the epoch of its next.
     fn stage(&self) -> (Stage, Option<u64>) {
-        let life = self.life();
-        (life.stage, life.next.and_then(|next| next.time).map(|time| time / 96))
+        let summary = self.summary();
+        (summary.stage, summary.next.and_then(|next| next.time).map(|time| time / 96))
     }
 
     fn forecast(&self, indices: &[u8]) -> String {
@@ -157,7 +157,7 @@ fn a_deposit_waits_for_finality_for_churn_and_for_its_turn_as_the_specification_
         ([vec![scene.ours(1, 7_000)], others(1, 500), vec![scene.ours(31, 7_000)]].concat(), 1_009),
     ] {
         scene.queue(&queue);
-        assert_eq!((scene.stage(), scene.life().queued), ((Stage::Queued, Some(credited)), 32 * ETH));
+        assert_eq!((scene.stage(), scene.summary().queued), ((Stage::Queued, Some(credited)), 32 * ETH));
     }
     scene.facts.is_finalizing = false;
     assert_eq!(scene.stage(), (Stage::Queued, None));
@@ -174,7 +174,7 @@ fn only_a_queue_that_was_read_shows_that_a_validator_is_unpaid() {
     scene.queue(&[scene.ours(1, 7_000)]);
     assert_eq!(scene.stage(), (Stage::Underpaid, None));
     scene.register(0, Status::PendingInitialized, 1);
-    assert_eq!((scene.stage(), scene.life().queued), ((Stage::Underpaid, None), 0), "it is counted once");
+    assert_eq!((scene.stage(), scene.summary().queued), ((Stage::Underpaid, None), 0), "it is counted once");
     scene.register(0, Status::PendingInitialized, 16);
     assert_eq!(scene.stage(), (Stage::Unknown, None), "the queue that was read is outdated");
 }
@@ -190,7 +190,7 @@ fn a_validator_passes_its_stages_at_the_epochs_of_the_specification() {
     assert_eq!(scene.stage(), (Stage::Activating, Some(1_010)));
     scene.validator(0).activation_epoch = Some(Epoch(1_011));
     assert_eq!(scene.stage(), (Stage::Activating, Some(1_011)));
-    assert!(scene.life().next.is_some_and(|next| next.is_fixed));
+    assert!(scene.summary().next.is_some_and(|next| next.is_fixed));
     scene.facts.now = 1_011 * 96;
     assert_eq!(scene.stage(), (Stage::Active, None));
 
@@ -204,13 +204,13 @@ fn a_validator_passes_its_stages_at_the_epochs_of_the_specification() {
     assert_eq!(scene.stage(), (Stage::Exited, Some(1_358)));
     scene.facts.consolidations = Some([(ValidatorIndex(0), ValidatorIndex(5))].into());
     assert_eq!(
-        (scene.stage(), scene.life().consolidates_into),
+        (scene.stage(), scene.summary().consolidates_into),
         ((Stage::Exited, Some(1_356)), Some(ValidatorIndex(5)))
     );
     scene.validator(0).status = Status::ExitedSlashed;
-    assert_eq!((scene.stage(), scene.life().consolidates_into), ((Stage::Slashed, Some(1_358)), None));
+    assert_eq!((scene.stage(), scene.summary().consolidates_into), ((Stage::Slashed, Some(1_358)), None));
     scene.credentials(0, Hash32([0; 32]));
-    assert_eq!((scene.stage(), scene.life().credentials), ((Stage::Slashed, None), CredentialKind::Bls));
+    assert_eq!((scene.stage(), scene.summary().credentials), ((Stage::Slashed, None), CredentialKind::Bls));
     scene.validator(0).status = Status::WithdrawalDone;
     assert_eq!(scene.stage(), (Stage::Withdrawn, None));
 }

@@ -11,9 +11,9 @@ use super::message::{Alert, State, inert};
 use crate::beacon_nodes;
 use crate::changes::ChangeView;
 use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
-use crate::life::{Stage, ValidatorLife};
 use crate::losses::{Loss, cause, is_missed, losses};
 use crate::status::{Lapse, Readiness, TOO_FEW_NODES};
+use crate::validator_status::{Stage, ValidatorSummary};
 use crate::verdict::{
     ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
 };
@@ -51,7 +51,7 @@ pub(super) struct Sources<'a> {
     pub(super) changes: &'a [ChangeView],
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
-    pub(super) validators: &'a [ValidatorLife],
+    pub(super) validators: &'a [ValidatorSummary],
     /// The validators whose exit this operator has asked for.
     pub(super) own_exits: BTreeSet<GroupKey>,
 }
@@ -66,7 +66,7 @@ pub(super) struct Situation<'a> {
     /// What has happened, with its Unix time. It may have been told already.
     pub(super) news: Vec<(u64, Alert)>,
     /// Empty while their news has to wait.
-    pub(super) validators: &'a [ValidatorLife],
+    pub(super) validators: &'a [ValidatorSummary],
     pub(super) own_exits: BTreeSet<GroupKey>,
     /// The names of the nodes, in the operators' order. Empty while the node starts.
     pub(super) peer_names: &'a [String],
@@ -353,7 +353,7 @@ fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u6
 impl Situation<'_> {
     /// Whether the validator's stage is worth a message. What the operator has paid or signed itself is not, and a slashing is told as
     /// a trouble.
-    pub(super) fn is_news(&self, validator: &ValidatorLife) -> bool {
+    pub(super) fn is_news(&self, validator: &ValidatorSummary) -> bool {
         match validator.stage {
             Stage::Unknown | Stage::Queued | Stage::Activating | Stage::Slashed => false,
             Stage::Exiting => !self.own_exits.contains(&validator.key),
@@ -363,7 +363,7 @@ impl Situation<'_> {
 }
 
 /// The news that these validators have reached the stage of the first.
-pub(super) fn new_stage(validators: &[&ValidatorLife]) -> Option<Alert> {
+pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
     let first = validators.first()?;
     let subject = match (validators.len(), first.index) {
         (1, Some(index)) => format!("Validator {index} is"),

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{Alert, Message, State};
 use super::situation::{Concern, Situation, new_stage};
-use crate::life::{Stage, ValidatorLife};
+use crate::validator_status::{Stage, ValidatorSummary};
 use crate::verdict::{Level, Subject};
 
 /// A trouble that has not been told is forgotten after a break of so many seconds. With shorter breaks its times add up, so a
@@ -189,7 +189,7 @@ impl Teller {
     }
 
     fn new_stages(&self, situation: &Situation) -> Vec<Alert> {
-        let mut by_stage: BTreeMap<Stage, Vec<&ValidatorLife>> = BTreeMap::new();
+        let mut by_stage: BTreeMap<Stage, Vec<&ValidatorSummary>> = BTreeMap::new();
         for (validator, before) in situation.validators.iter().zip(&self.memory.stages) {
             if *before != Stage::Unknown && validator.stage != *before && situation.is_news(validator) {
                 by_stage.entry(validator.stage).or_default().push(validator);
@@ -220,7 +220,7 @@ impl Teller {
         begun: &[&Concern],
         ended: &[Alert],
         news: &[&(u64, Alert)],
-        validators: &[ValidatorLife],
+        validators: &[ValidatorSummary],
     ) {
         for Concern { alert, ending, .. } in begun {
             let course = self.courses.entry(alert.key.clone()).or_default();

@@ -6,7 +6,7 @@ use cluster::{GroupKey, shown_address};
 use eth::{Address, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-use crate::life::{CredentialKind, NextStage, Stage, ValidatorLife};
+use crate::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
 use earnings::{Totals, ValidatorEarnings};
 
 /// The validators on one page.
@@ -36,7 +36,7 @@ struct Addresses {
 }
 
 impl Stake {
-    pub(super) fn of(in_lock: usize, validators: &[ValidatorLife]) -> Stake {
+    pub(super) fn of(in_lock: usize, validators: &[ValidatorSummary]) -> Stake {
         Stake {
             validators: in_lock,
             stages: counted(validators.iter().map(|it| it.stage)),
@@ -123,21 +123,21 @@ impl Wanted {
     /// The search is too long.
     pub(super) fn page(
         &self,
-        validators: &[ValidatorLife],
+        validators: &[ValidatorSummary],
         earnings: &[ValidatorEarnings],
     ) -> Result<Page, &'static str> {
         let search = self.search.trim().to_ascii_lowercase();
         if search.chars().count() > SEARCH_MAX {
             return Err("a search has at most 98 characters, as many as a public key");
         }
-        let month = |validator: &ValidatorLife| {
+        let month = |validator: &ValidatorSummary| {
             let index = validator.index?.0;
             earnings
                 .binary_search_by_key(&index, |it| it.index)
                 .ok()
                 .map(|position| earnings[position].totals)
         };
-        let mut found: Vec<&ValidatorLife> = validators
+        let mut found: Vec<&ValidatorSummary> = validators
             .iter()
             .filter(|it| self.stage.is_none_or(|stage| stage == it.stage) && is_found(it, &search))
             .collect();
@@ -155,7 +155,7 @@ impl Wanted {
             (value.is_none(), value.map(|value| if self.descending { -value } else { value }), it.index)
         });
         let page = self.page.min(found.len().saturating_sub(1) / PAGE);
-        let row = |it: &&ValidatorLife| Row {
+        let row = |it: &&ValidatorSummary| Row {
             index: it.index,
             public_key: it.key,
             stage: it.stage,
@@ -173,7 +173,7 @@ impl Wanted {
     }
 }
 
-fn is_found(validator: &ValidatorLife, search: &str) -> bool {
+fn is_found(validator: &ValidatorSummary, search: &str) -> bool {
     if search.is_empty() {
         return true;
     }
@@ -195,13 +195,13 @@ mod tests {
     use super::*;
 
     /// Every tenth has no deposit. Each has a fee recipient of its own, and balances fall with the index.
-    fn validators(count: u16) -> Vec<ValidatorLife> {
+    fn validators(count: u16) -> Vec<ValidatorSummary> {
         let validator = |number: u16| {
             let (mut key, mut fee_recipient) = ([0xab; 48], [0; 20]);
             key[46..].copy_from_slice(&number.to_be_bytes());
             fee_recipient[18..].copy_from_slice(&number.to_be_bytes());
             let is_paid = number % 10 != 9;
-            ValidatorLife {
+            ValidatorSummary {
                 key: GroupKey(PublicKeyBytes(key)),
                 index: is_paid.then_some(ValidatorIndex(number.into())),
                 stage: if is_paid { Stage::Active } else { Stage::Unpaid },

@@ -1,4 +1,4 @@
-//! What the operator is told about the end of the node's key shares. `change::life::SharesState` has the states.
+//! What the operator is told about the end of the node's key shares. `change::summary::SharesState` has the states.
 
 /// The state of the key shares in words.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use duty::beacon_nodes::Condition;
 
 use super::tests::{healthy, restart, tally};
 use super::{ClusterState, Facts, Level, Restart, Verdict};
-use crate::life::Stage;
 use crate::status::{Lapse, Readiness};
+use crate::validator_status::Stage;
 
 /// Each row has the values of one fact, the first of which changes nothing.
 const CHOICES: [&[fn(&mut Facts)]; 7] = [

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use cluster::words::{count, duration};
 
-use crate::life::{NextStage, Stage, ValidatorLife};
+use crate::validator_status::{NextStage, Stage, ValidatorSummary};
 
 /// How many validators are in each stage, and the next step of the one that takes it first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stages(BTreeMap<Stage, (usize, Option<NextStage>)>);
 
 impl Stages {
-    pub(crate) fn of(validators: &[ValidatorLife]) -> Stages {
+    pub(crate) fn of(validators: &[ValidatorSummary]) -> Stages {
         validators.iter().map(|validator| (validator.stage, validator.next)).collect()
     }
 

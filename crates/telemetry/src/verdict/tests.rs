@@ -6,8 +6,8 @@ use duty::beacon_nodes::Condition;
 use eth::Slot;
 
 use super::*;
-use crate::life::NextStage;
 use crate::status::Lapse;
+use crate::validator_status::NextStage;
 
 /// A cluster of so many nodes in which all is well, seen from the first.
 pub(crate) fn healthy(nodes: usize) -> Facts {

@@ -8,9 +8,9 @@ use cluster::GroupKey;
 use eth::{Address, Epoch, ValidatorIndex};
 use serde::Serialize;
 use staking::chain_view::{ChainView, ValidatorStatus};
-use staking::validator_status::lives;
+use staking::validator_status::summaries;
 use telemetry::exits::{OpenExit, Outcome, fetch_exits};
-use telemetry::life::Stage;
+use telemetry::validator_status::Stage;
 
 use super::file;
 use crate::arguments::ExitList;
@@ -70,23 +70,23 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     } else {
         ExitRecord::default()
     };
-    let row = |life: telemetry::life::ValidatorLife| {
-        let exit = exits.remove(&life.key).unwrap_or_default();
+    let row = |summary: telemetry::validator_status::ValidatorSummary| {
+        let exit = exits.remove(&summary.key).unwrap_or_default();
         let signers = exit.signers.iter().flat_map(|(epoch, shares)| {
             shares.iter().map(|share_index| Signer { share_index: *share_index, epoch: *epoch })
         });
         Row {
-            public_key: life.key,
-            index: life.index,
-            status: facts.validators.get(&life.key).map(|known| known.status),
-            stage: life.stage,
+            public_key: summary.key,
+            index: summary.index,
+            status: facts.validators.get(&summary.key).map(|known| known.status),
+            stage: summary.stage,
             partial_exits: signers.collect(),
             outcome: exit.outcome,
-            holders: record.holders_of(&life.key).iter().map(|holder| holder.name(&lock)).collect(),
+            holders: record.holders_of(&summary.key).iter().map(|holder| holder.name(&lock)).collect(),
             exit,
         }
     };
-    let rows: Vec<Row> = lives(&lock, &facts, |_| Address::default()).into_iter().map(row).collect();
+    let rows: Vec<Row> = summaries(&lock, &facts, |_| Address::default()).into_iter().map(row).collect();
     if arguments.json {
         terminal::say(&serde_json::to_string_pretty(&rows)?)?;
     } else {

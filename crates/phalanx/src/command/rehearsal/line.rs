@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, bail, ensure};
-use telemetry::life::Stage;
+use telemetry::validator_status::Stage;
 
 /// The commands that make keys or start a service. Keys would be deleted with the rehearsal, and services take real ports.
 const OUTSIDE: [&[&str]; 9] = [

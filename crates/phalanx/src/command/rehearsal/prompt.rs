@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use mockchain::Verdict;
 use telemetry::NodeStatus;
-use telemetry::life::Stage;
+use telemetry::validator_status::Stage;
 
 use super::line::Line;
 use super::others::{self, Others};

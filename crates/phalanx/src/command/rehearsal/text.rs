@@ -6,7 +6,7 @@ use std::path::Path;
 use cluster::{shown_address, words};
 use eth::Spec;
 use mockchain::{Departure, Duty, EpochTally, FeeRecipient, Miss, Verdict};
-use telemetry::life::Stage;
+use telemetry::validator_status::Stage;
 
 use super::scene::OWNER;
 use crate::arguments::REHEARSAL_ADDRESS;

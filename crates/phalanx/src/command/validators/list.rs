@@ -7,9 +7,9 @@ use cluster::{Lock, shown_address};
 use eth::Address;
 use serde_json::json;
 use staking::chain_view::ChainView;
-use staking::validator_status::{Facts, lives, sync_committee_warning};
+use staking::validator_status::{Facts, summaries, sync_committee_warning};
 use store::{cluster_files, fees};
-use telemetry::life::{CredentialKind, Stage, ValidatorLife};
+use telemetry::validator_status::{CredentialKind, Stage, ValidatorSummary};
 
 use crate::arguments::ValidatorsList;
 use crate::command::cluster_files::runtime;
@@ -27,34 +27,38 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
                 .await?;
         Ok::<_, anyhow::Error>(terminal::asking_chain(chain.facts_for_stages(&lock)).await)
     })?;
-    let lives =
-        lives(&lock, &facts, |key| registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default());
-    let notes = notes(&lock, &facts, &lives);
+    let summaries = summaries(&lock, &facts, |key| {
+        registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default()
+    });
+    let notes = notes(&lock, &facts, &summaries);
     match arguments.json {
         true => {
-            let entry = |life: &ValidatorLife| {
-                let withdrawal = life.index.and_then(|index| facts.partial_withdrawal(index));
-                let mut entry = json!(life);
+            let entry = |summary: &ValidatorSummary| {
+                let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
+                let mut entry = json!(summary);
                 entry["withdrawing_gwei"] = json!(withdrawal.map_or(0, |(gwei, _)| gwei));
                 entry
             };
-            let validators: Vec<_> = lives.iter().map(entry).collect();
+            let validators: Vec<_> = summaries.iter().map(entry).collect();
             terminal::say(&serde_json::to_string_pretty(
                 &json!({ "validators": validators, "notes": notes }),
             )?)
         }
-        false => terminal::say(&[table(&facts, &lives), notes].concat().join("\n")),
+        false => terminal::say(&[table(&facts, &summaries), notes].concat().join("\n")),
     }
 }
 
 /// The validators, under a heading for each combination of addresses.
-fn table(facts: &Facts, lives: &[ValidatorLife]) -> Vec<String> {
-    let mut groups: BTreeMap<(Option<Address>, CredentialKind, Address), Vec<&ValidatorLife>> =
+fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
+    let mut groups: BTreeMap<(Option<Address>, CredentialKind, Address), Vec<&ValidatorSummary>> =
         BTreeMap::new();
     let mut stages: BTreeMap<Stage, usize> = BTreeMap::new();
-    for life in lives {
-        groups.entry((life.withdrawal_address, life.credentials, life.fee_recipient)).or_default().push(life);
-        *stages.entry(life.stage).or_default() += 1;
+    for summary in summaries {
+        groups
+            .entry((summary.withdrawal_address, summary.credentials, summary.fee_recipient))
+            .or_default()
+            .push(summary);
+        *stages.entry(summary.stage).or_default() += 1;
     }
     let mut lines = Vec::new();
     for ((address, kind, fee_recipient), group) in groups {
@@ -65,15 +69,15 @@ fn table(facts: &Facts, lives: &[ValidatorLife]) -> Vec<String> {
         });
         lines.push(format!("Fees:  {}", shown_address(fee_recipient)));
         lines.push(format!("{:>9}  {:<13}  {:<10}  {:>11}  next", "index", "key", "stage", "ETH"));
-        lines.extend(group.into_iter().map(|life| row(facts, life)));
+        lines.extend(group.into_iter().map(|summary| row(facts, summary)));
         lines.push(String::new());
     }
     let stages: Vec<String> =
         stages.iter().map(|(stage, number)| format!("{number} {}", stage.name())).collect();
-    let total = lives.iter().fold(0, |sum: u64, life| sum.saturating_add(life.balance));
+    let total = summaries.iter().fold(0, |sum: u64, summary| sum.saturating_add(summary.balance));
     lines.push(format!(
         "{} with {} ETH: {}.",
-        count(lives.len(), "validator"),
+        count(summaries.len(), "validator"),
         rounded(total),
         stages.join(", ")
     ));
@@ -85,60 +89,60 @@ fn rounded(gwei: u64) -> String {
     format!("{}.{:04}", gwei / 1_000_000_000, gwei % 1_000_000_000 / 100_000)
 }
 
-fn row(facts: &Facts, life: &ValidatorLife) -> String {
-    let index = life.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
-    let next = life.next.map(|next| match (next.time.map(|time| facts.shown_time(time)), next.stage) {
+fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
+    let index = summary.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
+    let next = summary.next.map(|next| match (next.time.map(|time| facts.shown_time(time)), next.stage) {
         (None, stage) => format!("{}, at a time that is not known", stage.name()),
         (Some(time), stage) if next.is_fixed => format!("{} at {time}", stage.name()),
         (Some(time), Stage::Withdrawn) => format!("withdrawn by about {time}"),
         (Some(time), stage) => format!("{} at about {time}", stage.name()),
     });
-    let queued = (life.queued > 0).then(|| format!("{} ETH in the queue", eth(life.queued)));
-    let target = life.consolidates_into.map(|target| format!("the stake moves into validator {target}"));
-    let withdrawal = life.index.and_then(|index| facts.partial_withdrawal(index));
+    let queued = (summary.queued > 0).then(|| format!("{} ETH in the queue", eth(summary.queued)));
+    let target = summary.consolidates_into.map(|target| format!("the stake moves into validator {target}"));
+    let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
     let withdrawal = withdrawal
         .map(|(gwei, time)| format!("{} ETH are withdrawn at about {}", eth(gwei), facts.shown_time(time)));
     let remarks: Vec<String> = [next, queued, withdrawal, target].into_iter().flatten().collect();
-    let (key, stage, balance) = (life.key.0.to_string(), life.stage.name(), rounded(life.balance));
+    let (key, stage, balance) = (summary.key.0.to_string(), summary.stage.name(), rounded(summary.balance));
     format!("{index:>9}  {key:.12}…  {stage:<10}  {balance:>11}  {}", remarks.join("; "))
         .trim_end()
         .to_owned()
 }
 
 /// What the operator has to do or to know.
-fn notes(lock: &Lock, facts: &Facts, lives: &[ValidatorLife]) -> Vec<String> {
+fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     let mut notes = Vec::new();
-    let is_foreign = |(position, life): &(usize, &ValidatorLife)| {
+    let is_foreign = |(position, summary): &(usize, &ValidatorSummary)| {
         let agreed =
             lock.definition.addresses_of(*position).and_then(|addresses| addresses.withdrawal.address());
-        life.withdrawal_address.is_some() && life.withdrawal_address != agreed
+        summary.withdrawal_address.is_some() && summary.withdrawal_address != agreed
     };
-    match lives.iter().enumerate().filter(is_foreign).count() {
+    match summaries.iter().enumerate().filter(is_foreign).count() {
         0 => {}
         foreign => notes.push(format!(
             "Warning: the stake of {} goes to another address than the cluster lock names.",
             count(foreign, "validator")
         )),
     }
-    if lives.iter().any(|life| life.stage <= Stage::Underpaid) {
+    if summaries.iter().any(|summary| summary.stage <= Stage::Underpaid) {
         notes.push(
             "Before anybody pays, `phalanx deposit check` says whether that is safe, and what is missing."
                 .to_owned(),
         );
     }
-    if lives.iter().any(|life| life.stage == Stage::Exiting) {
+    if summaries.iter().any(|summary| summary.stage == Stage::Exiting) {
         notes.push("Keep the nodes running: a validator has duties until it has exited.".to_owned());
     }
-    let known = lives
+    let known = summaries
         .iter()
-        .filter(|life| life.stage != Stage::Slashed)
-        .filter_map(|life| facts.validators.get(&life.key));
+        .filter(|summary| summary.stage != Stage::Slashed)
+        .filter_map(|summary| facts.validators.get(&summary.key));
     let exits: Vec<_> = known.filter_map(|known| Some((known, known.details.exit_epoch?))).collect();
     notes.extend(sync_committee_warning(facts, &exits));
-    let is_vague = |life: &ValidatorLife| {
-        life.stage == Stage::Unknown || life.next.is_some_and(|next| next.time.is_none())
+    let is_vague = |summary: &ValidatorSummary| {
+        summary.stage == Stage::Unknown || summary.next.is_some_and(|next| next.time.is_none())
     };
-    if lives.iter().any(is_vague) || facts.is_stale {
+    if summaries.iter().any(is_vague) || facts.is_stale {
         notes.extend(
             facts
                 .problems

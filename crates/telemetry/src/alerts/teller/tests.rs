@@ -10,8 +10,8 @@ use eth::{Fork, Genesis, Preset, Slot, Spec, ValidatorIndex};
 use super::super::situation::Sources;
 use super::*;
 use crate::changes::ChangeView;
-use crate::life::CredentialKind;
 use crate::status::Readiness;
+use crate::validator_status::CredentialKind;
 use crate::verdict::tests::{healthy, restart, tally};
 use crate::verdict::{Facts, Tally};
 use earnings::{Proposal, Summary};
@@ -30,7 +30,7 @@ struct Node {
     free_bytes: Option<u64>,
     changes: Vec<ChangeView>,
     earnings: Summary,
-    validators: Vec<ValidatorLife>,
+    validators: Vec<ValidatorSummary>,
     own_exits: BTreeSet<GroupKey>,
     backup_due: Option<String>,
     messages: Vec<Message>,
@@ -388,7 +388,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
 
 /// What is told within a minute after the validators have reached these stages.
 fn with_stages(node: &mut Node, stages: &[Stage]) -> String {
-    let validator = |(index, stage): (u64, &Stage)| ValidatorLife {
+    let validator = |(index, stage): (u64, &Stage)| ValidatorSummary {
         key: GroupKey(eth::PublicKeyBytes([index as u8; 48])),
         index: (*stage > Stage::Queued).then_some(ValidatorIndex(index)),
         stage: *stage,
@@ -420,7 +420,7 @@ fn new_stages_are_told_together_also_across_a_restart_and_a_gap() {
 fn a_payment_and_the_operators_own_exit_are_no_news_and_no_title_has_a_whole_key() {
     let mut node = Node::new();
     node.own_exits.insert(GroupKey(eth::PublicKeyBytes([0; 48])));
-    let life = [
+    let summary = [
         Stage::Unpaid,
         Stage::Underpaid,
         Stage::Queued,
@@ -430,7 +430,7 @@ fn a_payment_and_the_operators_own_exit_are_no_news_and_no_title_has_a_whole_key
         Stage::Exited,
     ];
     assert_eq!(
-        life.map(|stage| with_stages(&mut node, &[stage])),
+        summary.map(|stage| with_stages(&mut node, &[stage])),
         [
             "",
             "Validator 0x0000000000… is underpaid now",

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use cluster::{GroupKey, Lock, utc_time};
 use eth::Epoch;
-use staking::validator_status::{Facts, lives};
+use staking::validator_status::{Facts, summaries};
 use store::clock::unix_now;
 use telemetry::exits::OpenExit;
-use telemetry::life::{Stage, ValidatorLife};
+use telemetry::validator_status::{Stage, ValidatorSummary};
 
 use super::ChainClient;
 use super::pace::{Effort, Pace};
@@ -36,7 +36,7 @@ struct Due {
 
 impl ChainClient {
     /// Follows the validators until the task is aborted.
-    pub(crate) async fn watch_lives(self, lock: Arc<Lock>) {
+    pub(crate) async fn watch_validators(self, lock: Arc<Lock>) {
         let (status, slot) = (&self.config.status, Duration::from_millis(self.config.spec.slot_duration_ms));
         let mut facts = Facts::new((*self.config.spec).clone(), BTreeMap::new(), unix_now());
         let (mut due, mut log, mut is_known) = (Due::default(), Log::default(), false);
@@ -57,7 +57,7 @@ impl ChainClient {
                 continue;
             }
             // An epoch that the chain has fixed, or another fee recipient, comes without a new answer.
-            let latest = self.lives(&lock, &facts);
+            let latest = self.summaries(&lock, &facts);
             if latest != *status.validators() {
                 log.stages(&latest);
                 status.exits.forget(|key| log.stages.get(key).is_some_and(|stage| *stage > Stage::Active));
@@ -66,16 +66,18 @@ impl ChainClient {
         }
     }
 
-    fn lives(&self, lock: &Lock, facts: &Facts) -> Vec<ValidatorLife> {
-        lives(lock, facts, |key| self.fee_recipient(key).unwrap_or_default())
+    fn summaries(&self, lock: &Lock, facts: &Facts) -> Vec<ValidatorSummary> {
+        summaries(lock, facts, |key| self.fee_recipient(key).unwrap_or_default())
     }
 
     async fn read_queues(&self, lock: &Lock, facts: &mut Facts, due: &mut Due, pace: &mut Pace) {
-        let (client, epoch, lives) = (&self.config.client, facts.epoch(), self.lives(lock, facts));
-        let is_waiting = |life: &ValidatorLife| life.stage <= Stage::Queued || life.queued > 0;
-        let needs_deposits = epoch >= due.deposits && lives.iter().any(is_waiting);
-        let leaving =
-            lives.iter().filter(|life| life.stage > Stage::Active && life.stage != Stage::Withdrawn).count();
+        let (client, epoch, summaries) = (&self.config.client, facts.epoch(), self.summaries(lock, facts));
+        let is_waiting = |summary: &ValidatorSummary| summary.stage <= Stage::Queued || summary.queued > 0;
+        let needs_deposits = epoch >= due.deposits && summaries.iter().any(is_waiting);
+        let leaving = summaries
+            .iter()
+            .filter(|summary| summary.stage > Stage::Active && summary.stage != Stage::Withdrawn)
+            .count();
         let needs_departures = leaving > due.leaving || (leaving > 0 && epoch >= due.departures);
         due.leaving = leaving;
         if !needs_deposits && !needs_departures {
@@ -111,23 +113,29 @@ struct Log {
 
 impl Log {
     /// The validators whose stage is news, by that stage and whether they are consolidated.
-    fn changes<'a>(&mut self, lives: &'a [ValidatorLife]) -> BTreeMap<(Stage, bool), Vec<&'a ValidatorLife>> {
+    fn changes<'a>(
+        &mut self,
+        summaries: &'a [ValidatorSummary],
+    ) -> BTreeMap<(Stage, bool), Vec<&'a ValidatorSummary>> {
         let mut changes: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for life in lives.iter().filter(|life| life.stage != Stage::Unknown) {
-            if self.stages.insert(life.key, life.stage) != Some(life.stage) {
-                changes.entry((life.stage, life.consolidates_into.is_some())).or_default().push(life);
+        for summary in summaries.iter().filter(|summary| summary.stage != Stage::Unknown) {
+            if self.stages.insert(summary.key, summary.stage) != Some(summary.stage) {
+                changes
+                    .entry((summary.stage, summary.consolidates_into.is_some()))
+                    .or_default()
+                    .push(summary);
             }
         }
         changes
     }
 
-    fn stages(&mut self, lives: &[ValidatorLife]) {
-        for ((stage, is_consolidated), changed) in self.changes(lives) {
-            let name = |life: &&ValidatorLife| {
-                life.index.map_or_else(|| life.key.to_string(), |index| index.to_string())
+    fn stages(&mut self, summaries: &[ValidatorSummary]) {
+        for ((stage, is_consolidated), changed) in self.changes(summaries) {
+            let name = |summary: &&ValidatorSummary| {
+                summary.index.map_or_else(|| summary.key.to_string(), |index| index.to_string())
             };
             let first = changed.iter().take(NAMED).map(name).collect::<Vec<_>>().join(" ");
-            let next = changed.iter().filter_map(|life| life.next).max_by_key(|next| next.time);
+            let next = changed.iter().filter_map(|summary| summary.next).max_by_key(|next| next.time);
             tracing::info!(
                 topic = "sched",
                 stage = stage.name(),
@@ -209,8 +217,9 @@ mod tests {
         let facts = Facts::new(fixtures::spec(), BTreeMap::new(), 0);
         let mut log = Log::default();
         let mut lines = |stages: [Stage; 3]| {
-            let all = lives(&lock, &facts, |_| eth::Address::default()).into_iter().zip(stages);
-            let all: Vec<ValidatorLife> = all.map(|(life, stage)| ValidatorLife { stage, ..life }).collect();
+            let all = summaries(&lock, &facts, |_| eth::Address::default()).into_iter().zip(stages);
+            let all: Vec<ValidatorSummary> =
+                all.map(|(summary, stage)| ValidatorSummary { stage, ..summary }).collect();
             log.changes(&all)
                 .into_iter()
                 .map(|((stage, _), changed)| (stage, changed.len()))

@@ -84,7 +84,7 @@ impl CredentialKind {
 
 /// One validator of the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ValidatorLife {
+pub struct ValidatorSummary {
     /// Its public key.
     #[serde(rename = "public_key")]
     pub key: GroupKey,
