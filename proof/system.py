@@ -391,7 +391,7 @@ def expire(w: World, s: State, n: Term, e: Term) -> Step:
 
 
 def meet(w: World, s: State, n: Term) -> Step:
-    """`Line::exchange_ends` and `Life::expire_ended_shares`: the node meets one that has the proof of its end, whoever dials."""
+    """`Line::exchange_ends` and `Lifecycle::expire_ended_shares`: the node meets one that has the proof of its end, whoever dials."""
     successor = s.successor(w.lock_of(n))
     told = expire(w, s, n, w.begins_after(successor))[1]
     has_promise = put(s.has_promise, (n,), w.rule("told end", True, s.has_promise(n)))

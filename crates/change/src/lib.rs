@@ -13,14 +13,14 @@
 //!
 //! **Never here:** a clock, a file or a connection. The ceremony is in `dkg`, and signing with key shares is in `custody`.
 //!
-//! **Read next:** [`Board`], then [`Entry::state`]. [`life::Life`] is what a node does after a ceremony or a restore.
+//! **Read next:** [`Board`], then [`Entry::state`]. [`lifecycle::Lifecycle`] is what a node does after a ceremony or a restore.
 
 #![forbid(unsafe_code)]
 
 pub mod builders;
 pub mod exit_record;
 pub mod exits;
-pub mod life;
+pub mod lifecycle;
 pub mod limits;
 pub mod parcel;
 pub mod standing;

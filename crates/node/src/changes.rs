@@ -8,7 +8,7 @@
 //! | `builders` | puts the cluster's list of builders into effect |
 //! | `ceremony` | holds the ceremony over the node's own connections |
 //! | `invitations` | serves the invitation of a newcomer |
-//! | `life` | drives the node lifecycle (`change::life`): expiry, the switch, leaving, restores, parcels, former shares and the brake |
+//! | `lifecycle` | drives the node lifecycle (`change::lifecycle`): expiry, the switch, leaving, restores, parcels, former shares and the brake |
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | keeps the proof that a lock has ended |
@@ -25,7 +25,7 @@ mod context;
 mod ends;
 mod exchange;
 mod invitations;
-mod life;
+mod lifecycle;
 mod line;
 mod locks;
 mod report;
@@ -73,7 +73,10 @@ pub(crate) fn tasks(
     // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
     let line = async move { Arc::new(block_in_place(|| Line::open(line_context))) }.shared();
     [
-        ("the task of the node's life", line.clone().then(|line| life::run(line, brake, engine)).boxed()),
+        (
+            "the task of the node's life",
+            line.clone().then(|line| lifecycle::run(line, brake, engine)).boxed(),
+        ),
         ("the task that follows suggested changes", line.clone().then(follow_suggestions).boxed()),
         (
             "the task that exchanges ends and parcels",

@@ -1,9 +1,9 @@
-//! What the runtime has heard from each operator's node, for the decisions of `change::life`.
+//! What the runtime has heard from each operator's node, for the decisions of `change::lifecycle`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use change::life::Operator;
+use change::lifecycle::Operator;
 use eth::Root;
 use parking_lot::Mutex;
 use qbft::PeerIndex;

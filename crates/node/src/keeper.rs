@@ -24,7 +24,7 @@ pub(crate) mod request;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use change::life::KEPT_EPOCHS;
+use change::lifecycle::KEPT_EPOCHS;
 use cluster::{GroupKey, Lock, NodeKey, ShareKey};
 use custody::Custody;
 use eth::{KnownChain, Root};

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Key ceremonies have a simulator of their own, without time ([`ceremony`]), and so have suggestions and approvals
-//! ([`changes`]). A cluster's whole [`life`] is played by epochs.
+//! ([`changes`]). A cluster's whole [`lifecycle`] is played by epochs.
 //!
 //! `cargo sim -- SEED` runs one world, `cargo sim -- --seeds N` many; a failure is reported with the faults that are
 //! needed for it and the command that repeats it.
@@ -35,7 +35,7 @@ pub mod cost;
 pub mod coverage;
 pub mod faults;
 pub mod known_bugs;
-pub mod life;
+pub mod lifecycle;
 pub mod log;
 pub mod paired;
 pub mod plan;

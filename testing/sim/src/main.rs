@@ -4,7 +4,7 @@
 
 mod ceremonies;
 mod change_worlds;
-mod life_worlds;
+mod lifecycle_worlds;
 mod pairs;
 mod report;
 mod search;
@@ -110,8 +110,8 @@ fn main() -> ExitCode {
         _ if arguments.ceremonies => ceremonies::sweep(&range),
         (None, None) if arguments.changes => change_worlds::one(arguments.seed, arguments.trace),
         _ if arguments.changes => change_worlds::sweep(&range),
-        (None, None) if arguments.lives => life_worlds::one(arguments.seed, arguments.trace),
-        _ if arguments.lives => life_worlds::sweep(&range),
+        (None, None) if arguments.lives => lifecycle_worlds::one(arguments.seed, arguments.trace),
+        _ if arguments.lives => lifecycle_worlds::sweep(&range),
         (None, None) => one(&arguments),
         (seeds, minutes) => sweep::sweep(&sweep::Range {
             first: arguments.seed,

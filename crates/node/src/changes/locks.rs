@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use change::LockSummary;
-use change::life::{Next, OwnLock};
+use change::lifecycle::{Next, OwnLock};
 use change::parcel::Generation;
 use cluster::Lock;
 use parking_lot::Mutex;

@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::parts::{Life, Parts, Signing};
+use super::parts::{Lifecycle, Parts, Signing};
 use super::tasks::Tasks;
 use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest};
@@ -117,7 +117,7 @@ impl Node {
             shutdown,
         };
         let Parts { membership, spec, clock, host, ledger, status, .. } = &parts;
-        // The node's life reports this too, but monitoring may be asked before its first step.
+        // The node's lifecycle reports this too, but monitoring may be asked before its first step.
         if let Ok(Some(handover)) = ledger.promised_handover().await {
             status.update(|state| state.last_epoch = Some(handover.last_epoch));
         }
@@ -180,7 +180,7 @@ impl Node {
 
         let mut tasks = Tasks::default();
         parts.follow_chain(&mut tasks, &chain, (beacon_nodes, known), open.as_ref(), runtime.input_sender());
-        let life = Life {
+        let lifecycle = Lifecycle {
             peers,
             ends,
             registrations,
@@ -190,7 +190,7 @@ impl Node {
             is_restored: caution.is_restored,
             open,
         };
-        parts.follow_life(&mut tasks, &chain, life, runtime.input_sender());
+        parts.follow_lifecycle(&mut tasks, &chain, lifecycle, runtime.input_sender());
         let Parts { host, spec, clock, .. } = parts;
         let fee_changes = FeeChanges {
             host: host.clone(),

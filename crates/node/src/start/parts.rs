@@ -1,4 +1,4 @@
-//! Makes the parts of a node by subject: the chain, signing, the node's life, and monitoring.
+//! Makes the parts of a node by subject: the chain, signing, the node's lifecycle, and monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,8 +64,8 @@ pub(super) struct Signing {
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// What the node's life needs beside the shared parts.
-pub(super) struct Life {
+/// What the node's lifecycle needs beside the shared parts.
+pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) ends: changes::KnownEnds,
     pub(super) registrations: Registrations,
@@ -188,16 +188,16 @@ impl Parts<'_> {
     }
 
     /// Starts the tasks that look after changes, restores, backups, the brake and the peers' addresses.
-    pub(super) fn follow_life(
+    pub(super) fn follow_lifecycle(
         &self,
         tasks: &mut Tasks,
         chain: &ChainClient,
-        life: Life,
+        lifecycle: Lifecycle,
         engine: mpsc::Sender<Input>,
     ) {
         let (Parts { config, membership, host, spec, clock, status, .. }, me) = (self, self.membership.me);
-        let Life { peers, ends, registrations, fee_news, brake, heard, is_restored, open } = life;
-        // No epoch may count as quiet before the first step of the life has judged the restored shares.
+        let Lifecycle { peers, ends, registrations, fee_news, brake, heard, is_restored, open } = lifecycle;
+        // No epoch may count as quiet before the first step of the lifecycle has judged the restored shares.
         chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
         let whereabouts = Whereabouts {
             host: host.clone(),

@@ -1,4 +1,4 @@
-//! The keystores of former locks, which stay until the present key shares are safe (`change::life::Retention`).
+//! The keystores of former locks, which stay until the present key shares are safe (`change::lifecycle::Retention`).
 //!
 //! ```text
 //!   former-locks/ID/

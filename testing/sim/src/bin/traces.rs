@@ -38,7 +38,7 @@ fn print(Arguments { first, worlds, lives }: &Arguments, out: &mut impl Write) -
         }
     }
     for seed in *first..first.saturating_add(*lives) {
-        let outcome = sim::life::run(seed, None);
+        let outcome = sim::lifecycle::run(seed, None);
         if let Some(invariant) = outcome.broken {
             return Err(io::Error::other(format!("life {seed}: {invariant:?} does not hold")));
         }

@@ -1,6 +1,6 @@
 //! The lives of clusters.
 
-use sim::life::{Flaw, Invariant, Outcome, run};
+use sim::lifecycle::{Flaw, Invariant, Outcome, run};
 
 #[test]
 #[ignore = "takes over five seconds"]

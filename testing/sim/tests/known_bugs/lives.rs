@@ -1,4 +1,4 @@
-//! Bugs where two features of a node's life meet. Random lives find them.
+//! Bugs where two features of a node's lifecycle meet. Random lives find them.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ const WORLDS: u64 = 60;
 
 fn assert_lives_hold(seeds: Range<u64>) {
     for seed in seeds {
-        let broken = sim::life::run(seed, None).broken;
+        let broken = sim::lifecycle::run(seed, None).broken;
         assert!(broken.is_none(), "life {seed}: {broken:?}");
     }
 }

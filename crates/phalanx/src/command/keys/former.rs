@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{bail, ensure};
-use change::life::{SharesFacts, SharesState};
+use change::lifecycle::{SharesFacts, SharesState};
 use cluster::Lock;
 use store::succession::{FormerShares, NodePaths, Succession};
 use store::{backups, cluster_files, names};

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::bail;
-use change::life::CONFIRMATION_S;
+use change::lifecycle::CONFIRMATION_S;
 use change::{Board, Ends, Id, State};
 use cluster::words::duration;
 use custody::ledger_page::Detail;

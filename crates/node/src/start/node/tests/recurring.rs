@@ -27,7 +27,7 @@ enum Seen {
     Request { path: &'static str, text: &'static str },
     /// In the questions that a peer gets in this lane.
     Question(Lane),
-    /// In the brake's file. Its job stands for all jobs of the node's life, which `changes::life::jobs` repeats alike.
+    /// In the brake's file. Its job stands for all jobs of the node's lifecycle, which `changes::lifecycle::jobs` repeats alike.
     BrakeFile,
 }
 

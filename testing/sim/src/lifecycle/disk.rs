@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use change::exits::Dropped;
-use change::life::StoredBrake;
+use change::lifecycle::StoredBrake;
 use change::parcel::{Parcel, RecoveryKeys};
 use change::standing::{Markers, Standing};
 use change::{Ends, Id};

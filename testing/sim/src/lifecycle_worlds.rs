@@ -1,6 +1,6 @@
 //! Runs the lives of many clusters on all cores.
 
-use sim::life::{Counts, run};
+use sim::lifecycle::{Counts, run};
 
 use crate::ceremonies::Range;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::life::{Action, Findings, KeyAction, Lack, PeerLock, RestoredShares, Retention, Waiting};
+use change::lifecycle::{Action, Findings, KeyAction, Lack, PeerLock, RestoredShares, Retention, Waiting};
 use cluster::{OperatorName, utc_time};
 use eth::Epoch;
 use qbft::PeerIndex;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use change::life::Exit;
+use change::lifecycle::Exit;
 use custody::Consent;
 use eth::{Epoch, SignedVoluntaryExit};
 use signer::ShareSigner;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use change::life::{Remedy, SharesState};
+use change::lifecycle::{Remedy, SharesState};
 use cluster::utc_time;
 use eth::{Epoch, Spec};
 use qbft::PeerIndex;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::life::{Disk, Exit, StoredBrake};
+use change::lifecycle::{Disk, Exit, StoredBrake};
 use duty::BrakeRecord;
 use store::exits::ExitStore;
 use store::succession::FormerShares;

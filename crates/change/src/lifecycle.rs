@@ -5,7 +5,7 @@
 //!   Facts: the disk, the peers' words, the time ──► Life::step ──► actions, and findings for the operator
 //! ```
 //!
-//! Both the node and the simulator drive [`Life::step`]. A [`Life`] holds no state that has to survive a crash.
+//! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
 
 mod facts;
 mod judgements;
@@ -34,7 +34,7 @@ const ATTESTED_EPOCHS: u64 = 2;
 
 /// The lifecycle state of one node process, which runs one cluster lock.
 #[derive(Debug)]
-pub struct Life {
+pub struct Lifecycle {
     me: PeerIndex,
     present: OwnLock,
     spec: Spec,
@@ -64,10 +64,10 @@ struct Turn {
     has_asked: bool,
 }
 
-impl Life {
+impl Lifecycle {
     /// `is_restored` tells whether the process starts from a restored backup.
-    pub fn new(me: PeerIndex, present: OwnLock, spec: Spec, is_restored: bool) -> Life {
-        Life {
+    pub fn new(me: PeerIndex, present: OwnLock, spec: Spec, is_restored: bool) -> Lifecycle {
+        Lifecycle {
             me,
             present,
             spec,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use change::End;
-use change::life::{Life, SharesState};
+use change::lifecycle::{Lifecycle, SharesState};
 use change::standing::Watch;
 use change::start::{self, Circumstances, FirstAction, FirstUse, PendingLock, Precautions};
 use change::switch::{self, Operation, Plan};
@@ -97,7 +97,7 @@ impl World {
             acknowledged: disk.brake.acknowledged.clone(),
         });
         Process {
-            life: Life::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
+            lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
             ends: self.stored_ends(disk),
             brake,
             check: DoppelgangerCheck::begin(watched_epochs, self.begin_of(self.epoch), &self.window),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::Discriminant;
 use std::sync::LazyLock;
 
-use change::life::{Life, OwnLock, Remedy, SharesState};
+use change::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
 use change::parcel::Generation;
 use change::{Ends, Id, LockSummary, Statement};
 use cluster::{NodeKey, NodePublicKey};
@@ -124,7 +124,7 @@ pub(super) struct Machine {
 
 /// What a kill takes from a node.
 pub(super) struct Process {
-    pub(super) life: Life,
+    pub(super) lifecycle: Lifecycle,
     pub(super) ends: Ends,
     pub(super) brake: Brake,
     pub(super) check: Option<DoppelgangerCheck>,

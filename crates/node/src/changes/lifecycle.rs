@@ -1,4 +1,4 @@
-//! The task that drives the node lifecycle (`change::life::Life`): it gathers the facts, takes a step, and carries out the actions.
+//! The task that drives the node lifecycle (`change::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the actions.
 
 mod jobs;
 mod keys;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use change::life::{Action, Facts, KeyAction, Life, Step, StoredBrake};
+use change::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step, StoredBrake};
 use duty::{BrakeRecord, Input};
 use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};
@@ -32,8 +32,8 @@ pub(super) async fn run(
     engine: mpsc::Sender<Input>,
 ) {
     let context = Arc::clone(&line.context);
-    let mut life =
-        Life::new(context.me, line.locks.present.clone(), (*context.spec).clone(), context.is_restored);
+    let mut lifecycle =
+        Lifecycle::new(context.me, line.locks.present.clone(), (*context.spec).clone(), context.is_restored);
     let mut jobs = Jobs::new(Arc::clone(&line));
     let mut texts = Texts::new(Arc::clone(&line));
     let mut ends = context.ends.watch();
@@ -42,7 +42,7 @@ pub(super) async fn run(
     let mut reading = read(Duration::ZERO).await;
     let mut next_reading = read(PAUSE);
     loop {
-        let Step { actions, wake, doubts_shares, findings } = life.step(&Facts {
+        let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
             now: context.clock.now(),
             unix_s: unix_now(),
             disk: &reading.disk,

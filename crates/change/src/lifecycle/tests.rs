@@ -22,7 +22,7 @@ fn lock(number: u8, threshold: u64) -> OwnLock {
 }
 
 struct Node {
-    life: Life,
+    lifecycle: Lifecycle,
     disk: Disk,
     ends: Ends,
     operators: BTreeMap<PeerIndex, Operator>,
@@ -45,7 +45,7 @@ impl Node {
             ..Operator::default()
         };
         Node {
-            life: Life::new(
+            lifecycle: Lifecycle::new(
                 PeerIndex(0),
                 lock(1, 3),
                 Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu),
@@ -88,8 +88,8 @@ impl Node {
     }
 
     fn step(&mut self, now: Time) -> Step {
-        let Node { life, disk, ends, operators, slashed, leaves_after } = self;
-        life.step(&Facts {
+        let Node { lifecycle, disk, ends, operators, slashed, leaves_after } = self;
+        lifecycle.step(&Facts {
             now,
             unix_s: 0,
             disk,
@@ -286,7 +286,8 @@ fn restart_slot(node: &mut Node, from: i64) -> Option<i64> {
 fn operators_who_approve_at_once_restart_two_slots_apart_and_not_while_they_are_needed() {
     let approving = |me: u8, threshold| {
         let mut node = Node::new(Markers::default());
-        node.life = Life::new(PeerIndex(me), lock(1, threshold), node.life.spec.clone(), false);
+        node.lifecycle =
+            Lifecycle::new(PeerIndex(me), lock(1, threshold), node.lifecycle.spec.clone(), false);
         node.operator(0).is_connected = true;
         node.disk.needs_restart = true;
         node

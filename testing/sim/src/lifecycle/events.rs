@@ -1,7 +1,7 @@
 //! What operators do, and what happens to their machines.
 
 use change::exits::{Dropped, notes_against};
-use change::life::KEPT_EPOCHS;
+use change::lifecycle::KEPT_EPOCHS;
 use change::parcel::RecoveryKey;
 use eth::{Epoch, ValidatorIndex};
 

@@ -1,8 +1,8 @@
-//! What has to hold in the life of a cluster. The checks use what has happened in the world, and no rule of the product.
+//! What has to hold in the lifecycle of a cluster. The checks use what has happened in the world, and no rule of the product.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::life::SharesState;
+use change::lifecycle::SharesState;
 use eth::{Epoch, Root};
 
 use super::invariant::Invariant;

@@ -1,9 +1,9 @@
-//! Drives the product's [`Life`](life::Life) on a machine, as the node's task does: it gathers the facts, and carries the actions out
+//! Drives the product's [`Lifecycle`](lifecycle::Lifecycle) on a machine, as the node's task does: it gathers the facts, and carries the actions out
 //! on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::life::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
+use change::lifecycle::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
 use change::parcel::{Label, Parcel, recipients_hash};
 use duty::BrakeRecord;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
@@ -55,13 +55,13 @@ impl World {
         is_killed
     }
 
-    fn step(&mut self, at: usize, now: Time) -> Option<life::Step> {
+    fn step(&mut self, at: usize, now: Time) -> Option<lifecycle::Step> {
         let (disk, operators) = (self.read(at)?, self.operators(at));
         let confirming = self.confirming_disks(at);
         let machine = &mut self.machines[at];
         let process = machine.process.as_mut()?;
-        let Process { life, ends, brake, .. } = process;
-        let step = life.step(&Facts {
+        let Process { lifecycle, ends, brake, .. } = process;
+        let step = lifecycle.step(&Facts {
             now,
             unix_s: now.0.unsigned_abs() / 1_000_000_000,
             disk: &disk,
@@ -104,7 +104,7 @@ impl World {
         self.machines.iter().filter(is_heard).min_by_key(|other| other.disk.lock != own.disk.lock)
     }
 
-    fn read(&self, at: usize) -> Option<life::Disk> {
+    fn read(&self, at: usize) -> Option<lifecycle::Disk> {
         let (disk, process) = (&self.machines[at].disk, self.machines[at].process.as_ref()?);
         let is_uncarried = |epoch: &&Epoch| {
             self.handover(disk).is_some() && disk.next.iter().all(|next| !next.exits.contains_key(epoch))
@@ -112,7 +112,7 @@ impl World {
         let exit = |epoch: &Epoch| {
             (fake::key(0), VoluntaryExit { epoch: *epoch, validator_index: ValidatorIndex(0) })
         };
-        Some(life::Disk {
+        Some(lifecycle::Disk {
             standing: disk.standing(),
             next: disk.next.as_ref().map(|next| Next {
                 lock: self.locks[next.lock].own.clone(),

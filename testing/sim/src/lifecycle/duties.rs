@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::life::Operator;
+use change::lifecycle::Operator;
 use duty::{DutyKind, waits};
 use eth::{Epoch, Root};
 use slashing::Kind;
