@@ -12,7 +12,7 @@
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | keeps the proof that a lock has ended |
-//! | `line` | the recovery protocol: exchanges that proof and the parcels, also with nodes that have another lock |
+//! | `recovery` | the recovery protocol: exchanges that proof and the parcels, also with nodes that have another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -26,8 +26,8 @@ mod ends;
 mod exchange;
 mod invitations;
 mod lifecycle;
-mod line;
 mod locks;
+mod recovery;
 mod report;
 mod signatures;
 pub(crate) mod switch;
@@ -51,7 +51,7 @@ use self::ceremony::{Ceremony, Ended};
 pub(crate) use self::context::Context;
 pub(crate) use self::ends::KnownEnds;
 use self::exchange::Exchange;
-use self::line::Line;
+use self::recovery::RecoveryProtocol;
 use self::report::Report;
 use self::signatures::Combining;
 
@@ -69,38 +69,42 @@ pub(crate) fn tasks(
     engine: mpsc::Sender<Input>,
 ) -> [(&'static str, BoxFuture<'static, ()>); 4] {
     let context = Arc::new(context);
-    let line_context = Arc::clone(&context);
+    let recovery_context = Arc::clone(&context);
     // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
-    let line = async move { Arc::new(block_in_place(|| Line::open(line_context))) }.shared();
+    let recovery =
+        async move { Arc::new(block_in_place(|| RecoveryProtocol::open(recovery_context))) }.shared();
     [
         (
             "the task of the node's life",
-            line.clone().then(|line| lifecycle::run(line, brake, engine)).boxed(),
+            recovery.clone().then(|recovery| lifecycle::run(recovery, brake, engine)).boxed(),
         ),
-        ("the task that follows suggested changes", line.clone().then(follow_suggestions).boxed()),
+        ("the task that follows suggested changes", recovery.clone().then(follow_suggestions).boxed()),
         (
             "the task that exchanges ends and parcels",
-            line.then(line::run).then(|()| std::future::pending()).boxed(),
+            recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
         ("the task that serves invitations", invitations::serve(context).map(|never| match never {}).boxed()),
     ]
 }
 
 /// Follows the suggested changes for as long as the node runs, and starts over after each error.
-async fn follow_suggestions(line: Arc<Line>) {
-    let mut report = Report::new(Arc::clone(&line.context));
+async fn follow_suggestions(recovery: Arc<RecoveryProtocol>) {
+    let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
         // After an error, the board is read from the disk again. So a statement that could not be stored is dropped, and never reaches a
         // peer.
-        let Err(error) = run(&line, &mut report).await;
+        let Err(error) = run(&recovery, &mut report).await;
         report.log_failure(&error.to_string());
         tokio::time::sleep(RETRY).await;
     }
 }
 
 /// Loads the board, then exchanges statements with the peers and carries out the due actions until an error occurs.
-async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallible, crate::Error> {
-    let context = &line.context;
+async fn run(
+    recovery: &RecoveryProtocol,
+    report: &mut Report,
+) -> Result<std::convert::Infallible, crate::Error> {
+    let context = &recovery.context;
     let data = &context.config.data;
     let lock = Arc::clone(&context.lock);
     let mut changes = Changes {
@@ -108,7 +112,7 @@ async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallibl
         ceremony: Ceremony::new(Arc::clone(context)),
         combining: Combining::new(Arc::clone(context)),
         recorded: BTreeSet::new(),
-        line,
+        recovery,
     };
     let mut exchange = Exchange::start(context).await?;
     let mut tick = tokio::time::interval(TICK);
@@ -133,7 +137,7 @@ struct Changes<'a> {
     combining: Combining,
     /// The suggestions whose exits this run has put into the record of exits.
     recorded: BTreeSet<Id>,
-    line: &'a Line,
+    recovery: &'a RecoveryProtocol,
 }
 
 impl Changes<'_> {
@@ -176,7 +180,7 @@ impl Changes<'_> {
             }
             let Some(holder) = Holder::after(entry, board.lock(), board.me()) else { continue };
             let news = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
-            crate::exit_record::note(&self.line.context.config.data, &news);
+            crate::exit_record::note(&self.recovery.context.config.data, &news);
             self.recorded.insert(entry.id);
         }
     }
@@ -197,20 +201,20 @@ impl Changes<'_> {
             Action::Combine(id) => {
                 let Some(entry) = board.entry(id) else { return Ok(()) };
                 if let Content::Builders(list) = entry.content() {
-                    builders::adopt(&self.line.context, list)?;
+                    builders::adopt(&self.recovery.context, list)?;
                     self.stored.finish(id)?;
                 } else {
                     self.combining.start(entry);
                 }
             }
             // A confined node cannot hold a ceremony. The node lifecycle first restarts it without confinement.
-            Action::Begin(_) if self.line.context.open.is_none() => {}
+            Action::Begin(_) if self.recovery.context.open.is_none() => {}
             Action::Begin(id) => {
                 self.ceremony.begin(id)?;
                 self.stored.board.set_ceremony(Some(id));
             }
             Action::CallOff(_) => self.ceremony.call_off(),
-            Action::Leave(last) => _ = self.line.context.leaves_after.lock().get_or_insert(last),
+            Action::Leave(last) => _ = self.recovery.context.leaves_after.lock().get_or_insert(last),
         }
         Ok(())
     }
@@ -221,7 +225,8 @@ impl Changes<'_> {
         let board = &self.stored.board;
         let is_unreported =
             board.entry(id).is_some_and(|entry| !entry.said(Kind::Changed).contains(&board.me()));
-        if is_unreported && let Some(last_epoch) = self.line.locks.next().map(|(_, next)| next.last_epoch) {
+        if is_unreported && let Some(last_epoch) = self.recovery.locks.next().map(|(_, next)| next.last_epoch)
+        {
             let statement = self.stored.board.report_change(id, last_epoch, now).ok();
             self.store(statement)?;
         }
@@ -251,7 +256,7 @@ impl Changes<'_> {
 
     /// Describes what the node waits for during or after a ceremony, for the status.
     fn progress(&self) -> Option<String> {
-        self.line.context.waiting.lock().clone().or_else(|| self.ceremony.text())
+        self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }
 
     fn store(&mut self, statement: Option<Statement>) -> Result<(), store::Error> {

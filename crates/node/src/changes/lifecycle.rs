@@ -19,7 +19,7 @@ use self::jobs::Jobs;
 use self::reading::Reading;
 use self::texts::Texts;
 use super::context::Context;
-use super::line::Line;
+use super::recovery::RecoveryProtocol;
 use crate::RestartReason;
 
 /// The pause between two readings of the data directory. The node has to poll, because the operator's commands only write files.
@@ -27,17 +27,21 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Drives the node lifecycle until the task is aborted. `brake` carries the engine's latest state of the brake.
 pub(super) async fn run(
-    line: Arc<Line>,
+    recovery: Arc<RecoveryProtocol>,
     mut brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
 ) {
-    let context = Arc::clone(&line.context);
-    let mut lifecycle =
-        Lifecycle::new(context.me, line.locks.present.clone(), (*context.spec).clone(), context.is_restored);
-    let mut jobs = Jobs::new(Arc::clone(&line));
-    let mut texts = Texts::new(Arc::clone(&line));
+    let context = Arc::clone(&recovery.context);
+    let mut lifecycle = Lifecycle::new(
+        context.me,
+        recovery.locks.present.clone(),
+        (*context.spec).clone(),
+        context.is_restored,
+    );
+    let mut jobs = Jobs::new(Arc::clone(&recovery));
+    let mut texts = Texts::new(Arc::clone(&recovery));
     let mut ends = context.ends.watch();
-    let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&line)));
+    let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
     let mut reading = read(Duration::ZERO).await;
     let mut next_reading = read(PAUSE);
@@ -71,7 +75,7 @@ pub(super) async fn run(
             () = jobs.finish_one() => {
                 // The job may have verified the next lock, which the next step should know before the disk is read again.
                 if reading.disk.next.is_some() {
-                    reading.disk.next = line.locks.next().map(|(_, next)| next);
+                    reading.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }
             }
             Ok(()) = ends.changed() => {}

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::keys;
-use crate::changes::line::Line;
+use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::request::Request;
 
 /// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
@@ -23,7 +23,7 @@ const WRITE_PAUSE: Duration = Duration::from_secs(2);
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 pub(super) struct Jobs {
-    line: Arc<Line>,
+    recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
     /// The attempted actions that are still due, each with the earliest time of its retry and its last error.
@@ -41,9 +41,9 @@ fn is_same_kind(one: &Action, other: &Action) -> bool {
 }
 
 impl Jobs {
-    pub(super) fn new(line: Arc<Line>) -> Jobs {
+    pub(super) fn new(recovery: Arc<RecoveryProtocol>) -> Jobs {
         Jobs {
-            line,
+            recovery,
             tasks: JoinSet::new(),
             running: Vec::new(),
             tried: Vec::new(),
@@ -70,8 +70,8 @@ impl Jobs {
             return;
         }
         self.running.push(action.clone());
-        let line = Arc::clone(&self.line);
-        self.tasks.spawn(async move { (action.clone(), run_job(line, action).await) });
+        let recovery = Arc::clone(&self.recovery);
+        self.tasks.spawn(async move { (action.clone(), run_job(recovery, action).await) });
     }
 
     /// Waits for a job to end, and records its result and the earliest time of a retry. Waits forever if no job runs.
@@ -82,7 +82,7 @@ impl Jobs {
         let pause = match action {
             Action::Keys(KeyAction::Seal(..)) => SEAL_PAUSE,
             Action::VerifyNext | Action::Keys(KeyAction::CarryExits(_)) => {
-                Duration::from_millis(self.line.context.spec.slot_duration_ms)
+                Duration::from_millis(self.recovery.context.spec.slot_duration_ms)
             }
             _ => WRITE_PAUSE,
         };
@@ -95,41 +95,41 @@ impl Jobs {
     }
 }
 
-async fn run_job(line: Arc<Line>, action: Action) -> Result<(), Failure> {
+async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     if let Action::Keys(KeyAction::CarryExits(exits)) = &action {
-        let (next, _) = line.locks.next().ok_or("the node has no next lock")?;
-        return Ok(keys::carry_exits(&line.context, &next, exits).await?);
+        let (next, _) = recovery.locks.next().ok_or("the node has no next lock")?;
+        return Ok(keys::carry_exits(&recovery.context, &next, exits).await?);
     }
     if action == Action::Keys(KeyAction::DeleteFormer) {
-        return Ok(line.context.keeper.tell(Request::DeleteFormer).await?);
+        return Ok(recovery.context.keeper.tell(Request::DeleteFormer).await?);
     }
     if action != Action::VerifyNext {
-        return tokio::task::spawn_blocking(move || run_blocking_job(&line, action)).await?;
+        return tokio::task::spawn_blocking(move || run_blocking_job(&recovery, action)).await?;
     }
     // Verifying a lock can be slow, so it gets its own thread. The runtime waits for its blocking pool at shutdown, but not for this
     // thread.
     let (sender, result) = oneshot::channel();
     std::thread::Builder::new()
         .name("next-lock".to_owned())
-        .spawn(move || drop(sender.send(run_blocking_job(&line, action))))?;
+        .spawn(move || drop(sender.send(run_blocking_job(&recovery, action))))?;
     result.await?
 }
 
-fn run_blocking_job(line: &Line, action: Action) -> Result<(), Failure> {
-    let context = &line.context;
-    let data = &line.context.config.data;
+fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
+    let context = &recovery.context;
+    let data = &recovery.context.config.data;
     match action {
         Action::VerifyNext => {
-            if !line.locks.verify_next(&context.succession(), &context.config.membership())? {
+            if !recovery.locks.verify_next(&context.succession(), &context.config.membership())? {
                 return Err("its file is missing".into());
             }
             tracing::debug!(topic = "change", "the next cluster lock is verified");
         }
-        Action::SweepParcels => line.parcels.sweep(),
+        Action::SweepParcels => recovery.parcels.sweep(),
         Action::StoreBrake(slashed) => {
             store::brake::write_slashed(data, &store::brake::read(data)?.slashed | &slashed)?
         }
-        Action::Keys(KeyAction::Seal(lock, recipients)) => line.parcels.seal(lock, &recipients)?,
+        Action::Keys(KeyAction::Seal(lock, recipients)) => recovery.parcels.seal(lock, &recipients)?,
         Action::Keys(KeyAction::ForgetSecret) => std::fs::remove_dir_all(data.path(names::RECOVERY))?,
         quick => unreachable!("{quick:?} is no job"),
     }

@@ -10,7 +10,7 @@ use store::exits::ExitStore;
 use store::succession::FormerShares;
 use store::{backups, names, recovery};
 
-use crate::changes::line::Line;
+use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::openness::Open;
 
 /// One reading of the data directory: the facts for the node lifecycle, and texts for the operator.
@@ -29,10 +29,10 @@ pub(super) struct Reading {
 
 impl Reading {
     /// Waits for `pause`, then reads the ledger's promise and the data directory.
-    pub(super) async fn after(pause: Duration, line: Arc<Line>) -> Reading {
+    pub(super) async fn after(pause: Duration, recovery: Arc<RecoveryProtocol>) -> Reading {
         tokio::time::sleep(pause).await;
-        let handover = line.context.ledger.promised_handover().await;
-        let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::now(&line)).await else {
+        let handover = recovery.context.ledger.promised_handover().await;
+        let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::now(&recovery)).await else {
             // The blocking task fails only when the process is ending, so there is nothing to return.
             return std::future::pending().await;
         };
@@ -51,14 +51,14 @@ impl Reading {
         self
     }
 
-    fn now(line: &Line) -> Reading {
-        let data = &line.context.config.data;
-        let lock_hash = line.context.lock.lock_hash;
-        let succession = line.context.succession();
+    fn now(recovery: &RecoveryProtocol) -> Reading {
+        let data = &recovery.context.config.data;
+        let lock_hash = recovery.context.lock.lock_hash;
+        let succession = recovery.context.succession();
         // The parcels are listed before the next lock is read. Otherwise a parcel of a lock that appears in between would look outdated.
-        let parcels = line.parcels.labels();
-        let next_failure = line.locks.find_next(&succession).err();
-        let next = line.locks.next().map(|(_, next)| next);
+        let parcels = recovery.parcels.labels();
+        let next_failure = recovery.locks.find_next(&succession).err();
+        let next = recovery.locks.next().map(|(_, next)| next);
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
@@ -71,13 +71,13 @@ impl Reading {
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
         // The node restarts to leave its confinement for a ceremony, and restarts again to return to it afterwards.
-        let needs_restart = match &line.context.open {
+        let needs_restart = match &recovery.context.open {
             Some(open) => open.ends() && Open::for_a_while(data).is_none(),
             None => Open::for_a_while(data).is_some(),
         };
         Reading {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
-            recovery: line.catch_up.text(),
+            recovery: recovery.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
             former_failure: former.as_ref().err().map(ToString::to_string),
             brake_failure: brake.as_ref().err().map(ToString::to_string),
@@ -94,7 +94,7 @@ impl Reading {
                 has_secret: data.path(names::RECOVERY_SECRET).exists(),
                 needs_restart,
                 parcels,
-                has_parcel_at_peer: line.parcels.is_at_a_peer(),
+                has_parcel_at_peer: recovery.parcels.is_at_a_peer(),
                 uncarried_exits: uncarried.unwrap_or_default(),
                 brake: brake
                     .ok()

@@ -16,7 +16,7 @@ use super::jobs::Jobs;
 use super::reading::Reading;
 use super::shares_text::Surroundings;
 use crate::changes::context::Context;
-use crate::changes::line::Line;
+use crate::changes::recovery::RecoveryProtocol;
 use crate::changes::switch::unix_time;
 
 /// The pause before a warning about the key shares is logged again. Without the repetition, the warnings about missed duties would bury it.
@@ -37,7 +37,7 @@ const LOSES_EXITS: &str = "this operator's pending exits end with the old key sh
     still want after the switch";
 
 pub(super) struct Texts {
-    line: Arc<Line>,
+    recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
     /// The log messages that applied at the previous step, and so are not logged again.
     logged: BTreeSet<String>,
@@ -47,8 +47,8 @@ pub(super) struct Texts {
 }
 
 impl Texts {
-    pub(super) fn new(line: Arc<Line>) -> Texts {
-        Texts { line, waiting: None, logged: BTreeSet::new(), holding: BTreeSet::new(), remind_at: None }
+    pub(super) fn new(recovery: Arc<RecoveryProtocol>) -> Texts {
+        Texts { recovery, waiting: None, logged: BTreeSet::new(), holding: BTreeSet::new(), remind_at: None }
     }
 
     /// Updates the status with a step's findings, and logs those that are new.
@@ -82,7 +82,7 @@ impl Texts {
     }
 
     fn show_locks(&mut self, findings: &Findings) {
-        let Context { host, status, .. } = &*self.line.context;
+        let Context { host, status, .. } = &*self.recovery.context;
         let known_before = status.set_other_locks(findings.other_locks.clone());
         for peer in findings.other_locks.difference(&known_before) {
             let peer = host.operator(*peer);
@@ -108,12 +108,12 @@ impl Texts {
         Some(format!(
             "this node does not switch to its next lock, because it could not start with it: {error}. Put another operator's copy of the \
              new cluster-lock.json into {}; the node then goes on by itself",
-            self.line.context.succession().output().display()
+            self.recovery.context.succession().output().display()
         ))
     }
 
     fn show_shares(&mut self, findings: &Findings, reading: &Reading, next_lock_failure: Option<&str>) {
-        let context = Arc::clone(&self.line.context);
+        let context = Arc::clone(&self.recovery.context);
         let surroundings = Surroundings {
             spec: &context.spec,
             now: context.epoch(),
@@ -148,7 +148,7 @@ impl Texts {
 
     /// Shows which moment the node waits for, why it cannot switch, and whether pending exits get lost.
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
-        let context = Arc::clone(&self.line.context);
+        let context = Arc::clone(&self.recovery.context);
         let mut text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
         let waited_for = self.waiting;
         self.waiting = findings.waiting;
@@ -192,9 +192,9 @@ impl Texts {
 
     /// Shows whether the operator should make a new backup.
     fn show_backups(&mut self, reading: &Reading, jobs: &Jobs) {
-        let line = Arc::clone(&self.line);
+        let recovery = Arc::clone(&self.recovery);
         let disk = &reading.disk;
-        let status = &line.context.status;
+        let status = &recovery.context.status;
         let mut due = reading.backup_due;
         if due.is_none() && disk.recovery_keys.is_empty() {
             due = Some(NO_RECOVERY_KEY);
@@ -214,7 +214,7 @@ impl Texts {
 
     /// Shows why the node keeps its former key shares, or that it has deleted them.
     fn show_former_shares(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
-        let context = &self.line.context;
+        let context = &self.recovery.context;
         let failure = jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteFormer));
         let error = failure.map(|(_, why)| why).or(reading.former_failure.as_deref());
         let text = if let Some(error) = error {
@@ -233,21 +233,21 @@ impl Texts {
 
     /// Shows how far a restored node has caught up, and whether the peers store this node's latest parcel.
     fn show_recovery(&self, reading: &Reading, jobs: &Jobs) {
-        let line = &self.line;
+        let recovery = &self.recovery;
         let disk = &reading.disk;
-        let latest = disk.next.as_ref().map_or(&line.locks.present, |next| &next.lock);
+        let latest = disk.next.as_ref().map_or(&recovery.locks.present, |next| &next.lock);
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
         let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
             Some((_, why)) => Some(format!(
                 "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
             )),
-            None => line.parcels.text(&latest.summary, &disk.parcels),
+            None => recovery.parcels.text(&latest.summary, &disk.parcels),
         };
         let text = match (reading.recovery.clone(), parcel_text) {
             (Some(first), Some(second)) => Some(format!("{first} {second}")),
             (first, second) => first.or(second),
         };
-        line.context.status.set_recovery(text);
+        recovery.context.status.set_recovery(text);
     }
 }
 

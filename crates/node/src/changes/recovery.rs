@@ -37,7 +37,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// The state of the recovery protocol.
-pub(super) struct Line {
+pub(super) struct RecoveryProtocol {
     pub(super) context: Arc<Context>,
     pub(super) locks: Arc<Locks>,
     pub(super) parcels: Parcels,
@@ -47,28 +47,33 @@ pub(super) struct Line {
 }
 
 /// Runs the recovery protocol until the task is aborted: answers requests, asks the peers, and visits absent nodes.
-pub(super) async fn run(line: Arc<Line>) {
-    let (peers, nodes) = line.admit_visitors();
-    let carrier = Some(line.context.host.carrier().with_meetings());
+pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
+    let (peers, nodes) = recovery.admit_visitors();
+    let carrier = Some(recovery.context.host.carrier().with_meetings());
     let lane = Some(net::Lane { name: LANE.to_owned(), carrier });
-    let config = HostConfig { peers, lane, ..line.context.lane_host(LANE) };
+    let config = HostConfig { peers, lane, ..recovery.context.lane_host(LANE) };
     let (host, questions) = match Host::start_with(config, LIMITS).await {
         Ok(started) => started,
         Err(error) => {
             return tracing::warn!(topic = "change", %error, "this node cannot learn whether its lock has ended");
         }
     };
-    let asking = join_all(line.peers().map(|peer| line.keep_asking(Asked { host: &host, peer })));
-    tokio::join!(line.serve(questions, nodes), asking, line.keep_visiting(), line.keep_informing_removed());
+    let asking = join_all(recovery.peers().map(|peer| recovery.keep_asking(Asked { host: &host, peer })));
+    tokio::join!(
+        recovery.serve(questions, nodes),
+        asking,
+        recovery.keep_visiting(),
+        recovery.keep_informing_removed()
+    );
 }
 
-impl Line {
+impl RecoveryProtocol {
     /// Loads the stored parcels, and adopts a parcel that the operator has supplied with `restore --parcel`. This can be slow.
-    pub(super) fn open(context: Arc<Context>) -> Line {
+    pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
         catch_up.adopt_supplied_parcel();
-        Line {
+        RecoveryProtocol {
             parcels: Parcels::open(Arc::clone(&context), Arc::clone(&locks)),
             catch_up,
             locks,

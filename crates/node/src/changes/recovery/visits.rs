@@ -13,7 +13,7 @@ use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{Asked, LANE, LIMITS};
-use super::{FIRST_PAUSE, LONGEST_PAUSE, Line};
+use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
 /// The longest pause between two visits by a node that was not restored. It is long because an absent node is usually just switched off.
@@ -22,7 +22,7 @@ const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
-impl Line {
+impl RecoveryProtocol {
     /// Visits the disconnected peers at growing intervals. The interval is reset when a peer announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
