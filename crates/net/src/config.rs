@@ -9,9 +9,9 @@ use libp2p::{Multiaddr, PeerId};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 
-use crate::lane::Lane;
 use crate::limits::Limits;
 use crate::relay::RelayConfig;
+use crate::subprotocol::Subprotocol;
 
 /// The configuration of a running cluster's host.
 pub struct Config {
@@ -48,8 +48,8 @@ pub struct HostConfig {
     pub limits: Limits,
     /// Gets the identity of whoever connects and is refused, because it is none of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// The lane in which the host talks to its peers. `None` for the host of a cluster, and for those that need no running node.
-    pub lane: Option<Lane>,
+    /// The subprotocol in which the host talks to its peers. `None` for the host of a cluster, and for those that need no running node.
+    pub subprotocol: Option<Subprotocol>,
 }
 
 /// The software name and version that a host sends in libp2p's identify protocol.
@@ -70,7 +70,7 @@ pub(crate) enum Purpose {
     Ceremony,
     /// To set up a cluster.
     Joining,
-    /// To talk to running nodes in a lane.
+    /// To talk to running nodes in a subprotocol.
     Guest,
     /// The same for a node that asks whether its lock has ended. Its connections are no news for the log.
     Visit,

@@ -44,9 +44,9 @@ pub enum Error {
         /// What the system says.
         reason: String,
     },
-    /// A lane cannot be opened.
+    /// A subprotocol cannot be opened.
     #[error("cannot open a lane to the peers: {0}")]
-    Lane(&'static str),
+    Subprotocol(&'static str),
     /// The secure transport could not be set up.
     #[error("cannot set up the secure transport: {0}")]
     Transport(String),

@@ -22,7 +22,6 @@ use crate::decode::Decoder;
 use crate::error::Error;
 use crate::event::{ConnectedPeers, Event, EventQueues};
 use crate::frame::Frame;
-use crate::lane::Carrier;
 use crate::limits::Limits;
 use crate::mesh::{self, Mesh};
 use crate::metrics::{Metrics, PeerReading};
@@ -37,6 +36,7 @@ use crate::receive::MessageReceiver;
 use crate::roster::{Roster, require_order};
 use crate::send::PeerSender;
 use crate::streams::Control;
+use crate::subprotocol::Carrier;
 use crate::ticket_lock::TicketLock;
 
 /// The recipients of a message.
@@ -258,7 +258,7 @@ impl Host {
         self.0.other_shares.clone()
     }
 
-    /// Lets other hosts use this one's connections, each in a [`Lane`](crate::Lane).
+    /// Lets other hosts use this one's connections, each in a [`Subprotocol`](crate::Subprotocol).
     pub fn carrier(&self) -> Carrier {
         self.0.carrier.clone()
     }

@@ -4,7 +4,7 @@
 //! Nobody knows the others' nodes yet. The peers are the keys of invitations, so a connection proves that the peer has an
 //! invitation, and to the peer that it has found the node that invited it.
 //!
-//! In a [`Lane`](crate::Lane), the same host carries the questions and answers of running nodes.
+//! In a [`Subprotocol`](crate::Subprotocol), the same host carries the questions and answers of running nodes.
 //!
 //! **Never here:** what is asked and answered (`setup`).
 
@@ -93,7 +93,7 @@ pub enum Unanswered {
     /// No connection was made yet.
     #[error("the node cannot be reached")]
     Unreachable,
-    /// The node ends the connection at once, has not opened the lane, or gives no answer.
+    /// The node ends the connection at once, has not opened the subprotocol, or gives no answer.
     #[error("the node refuses this one")]
     Refused,
 }
@@ -124,7 +124,7 @@ impl Host {
         Host::start_for(Purpose::Joining, config, limits).await
     }
 
-    /// A host that only asks, in a lane of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
+    /// A host that only asks, in a subprotocol of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
     ///
     /// # Errors
     /// As [`Host::start`].
@@ -171,7 +171,7 @@ impl Host {
         &self.listening
     }
 
-    /// The peers that are connected now. In a lane, they may not have opened it yet.
+    /// The peers that are connected now. In a subprotocol, they may not have opened it yet.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.connected.borrow().keys().copied().collect()
     }
@@ -216,7 +216,7 @@ impl Host {
         Some(answer.inspect_err(|error| tracing::debug!(%error, "no answer")).ok()?.bytes)
     }
 
-    /// Closes its lane, or all connections and the ports.
+    /// Closes its subprotocol, or all connections and the ports.
     pub async fn shutdown(self) {
         self.shutdown.cancel();
         self.tasks.wait().await;

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! A key ceremony has its own host on the same connections: [`ceremony`]. So has the set-up of a new cluster: [`joining`].
-//! In a [`Lane`], both use the connections of a running node.
+//! In a [`Subprotocol`], both use the connections of a running node.
 //!
 //! **Never here:** the encodings of messages (`wire`), what a message means for a duty (`duty`), the rules of consensus (`qbft`),
 //! the verification of partial signatures (`bls`), cluster files (`cluster`).
@@ -44,7 +44,6 @@ mod frame;
 mod gate;
 mod handshakes;
 mod host;
-mod lane;
 mod limits;
 mod listeners;
 mod mapping;
@@ -66,6 +65,7 @@ mod route;
 mod send;
 mod shared_stream;
 mod streams;
+mod subprotocol;
 mod survey;
 mod ticket_lock;
 mod unreachable;
@@ -80,7 +80,6 @@ pub use event::{Event, WatermarkResponder};
 pub use fault::PeerFault;
 pub use frame::FrameError;
 pub use host::{Host, To};
-pub use lane::{Carrier, Lane};
 pub use libp2p::{Multiaddr, PeerId};
 pub use limits::Limits;
 pub use mapping::{Mapping, PortMapping};
@@ -92,4 +91,5 @@ pub use relay::{RelayConfig, RelaySource, RelaySourceError};
 pub use relay_host::{RelayHost, RelayHostConfig, RelayLimits};
 pub use roster::peer_id;
 pub use route::{Exposure, is_tunnelled};
+pub use subprotocol::{Carrier, Subprotocol};
 pub use survey::{Door, PeerSurvey, Survey, Way};

@@ -31,11 +31,11 @@ use self::driver::{Driver, Told};
 use crate::config::{HostConfig, OtherShares, Purpose, Software};
 use crate::error::Error;
 use crate::event::ConnectedPeers;
-use crate::lane::{Carrier, Opening};
 use crate::metrics::Metrics;
 use crate::relay::Queries;
 use crate::roster::{Roster, peer_id};
 use crate::streams::{self, Control, Inbound};
+use crate::subprotocol::{Carrier, Opening};
 
 /// A host's access to its connections.
 pub(crate) struct Mesh {
@@ -45,7 +45,7 @@ pub(crate) struct Mesh {
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Requests to dial a peer soon. In a carried lane they are ignored: its peers are dialled when it opens.
+    /// Requests to dial a peer soon. In a carried subprotocol they are ignored: its peers are dialled when it opens.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
     /// Peers whose address led to another program of the same operator.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
@@ -53,14 +53,14 @@ pub(crate) struct Mesh {
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The addresses that are listened on, with their real ports.
     pub(crate) listening: Vec<Multiaddr>,
-    /// Opens lanes on the same connections.
+    /// Opens subprotocols on the same connections.
     pub(crate) carrier: Carrier,
 }
 
 /// Pending requests to the driver. More of them add no information, or wait.
 const REQUESTS: usize = 16;
 
-/// Keeps connections to all peers until the shutdown: its own, or those of the carrier of its lane.
+/// Keeps connections to all peers until the shutdown: its own, or those of the carrier of its subprotocol.
 ///
 /// A future is compiled in each crate that polls it. With the box, libp2p's swarm is compiled only here.
 #[inline(never)]
@@ -84,23 +84,27 @@ async fn connect_or_share(
     host.limits.check()?;
     let roster = Arc::new(Roster::new(host)?);
     metrics.init_peers(&roster);
-    let Some(lane) = &host.lane else {
+    let Some(subprotocol) = &host.subprotocol else {
         return connect((host, roster), software, protocols, metrics, (tasks, shutdown)).await;
     };
-    lane.check()?;
-    match &lane.carrier {
-        Some(carrier) => open_lane((host, roster), &lane.name, carrier.clone(), protocols, shutdown).await,
+    subprotocol.check()?;
+    match &subprotocol.carrier {
+        Some(carrier) => {
+            open_subprotocol((host, roster), &subprotocol.name, carrier.clone(), protocols, shutdown).await
+        }
         None => {
             let purpose = if software.purpose == Purpose::Visit { Purpose::Visit } else { Purpose::Guest };
             let software = Software { purpose, ..software };
             let own = connect((host, roster), software, Vec::new(), metrics, (tasks, shutdown)).await?;
-            let lane = open_lane((host, own.roster), &lane.name, own.carrier, protocols, shutdown).await?;
-            Ok(Mesh { dial_requests: own.dial_requests, other_programs: own.other_programs, ..lane })
+            let subprotocol =
+                open_subprotocol((host, own.roster), &subprotocol.name, own.carrier, protocols, shutdown)
+                    .await?;
+            Ok(Mesh { dial_requests: own.dial_requests, other_programs: own.other_programs, ..subprotocol })
         }
     }
 }
 
-async fn open_lane(
+async fn open_subprotocol(
     (host, roster): (&HostConfig, Arc<Roster>),
     name: &str,
     carrier: Carrier,
@@ -115,7 +119,7 @@ async fn open_lane(
     let (told, connected) = watch::channel(ConnectedPeers::new());
     let shutdown = shutdown.clone();
     let has_meetings = carrier.has_meetings;
-    let lane = Opening {
+    let subprotocol = Opening {
         name: name.to_owned(),
         protocols,
         peers: peers.collect(),
@@ -123,11 +127,12 @@ async fn open_lane(
         connected: told,
         shutdown,
     };
-    let control = carrier.control.in_lane(name, lane.peers.keys().copied(), host.limits.send_deadline);
+    let control =
+        carrier.control.in_subprotocol(name, subprotocol.peers.keys().copied(), host.limits.send_deadline);
     Ok(Mesh {
         roster,
         control: control.with_meetings(has_meetings),
-        inbound: carrier.open(lane).await?,
+        inbound: carrier.open(subprotocol).await?,
         connected,
         dial_requests: mpsc::channel(1).0,
         other_programs: mpsc::channel(1).1,
@@ -150,7 +155,7 @@ async fn connect(
     let started = swarm::start((host, software), &others, behaviour, metrics).await?;
     let listening = started.listening.clone();
     let (dial_requests, dials) = mpsc::channel(REQUESTS);
-    let (requests, lanes) = mpsc::channel(REQUESTS);
+    let (requests, subprotocols) = mpsc::channel(REQUESTS);
     let id = *started.swarm.local_peer_id();
     let visitors = started.swarm.behaviour().gate.visitors.clone();
     let carrier = Carrier {
@@ -175,7 +180,7 @@ async fn connect(
         (host, software.purpose),
         Arc::clone(&roster),
         told,
-        (dials, lanes, queries),
+        (dials, subprotocols, queries),
         metrics.clone(),
     );
     tasks.spawn(driver.run(shutdown.clone()));

@@ -4,7 +4,7 @@
 //! its negotiation for a free slot of its peer ([`StreamSlots`]). Meanwhile the multiplexer slows the peer down.
 
 mod handler;
-mod lanes;
+mod subprotocols;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use tokio_util::task::TaskTracker;
 use crate::containment::contained;
 use crate::limits::Limits;
 pub(crate) use handler::Handler;
-use lanes::{Lanes, Opener};
+use subprotocols::{Opener, Subprotocols};
 
 /// A stream that a peer opened, with its slot.
 pub(crate) struct Inbound {
@@ -41,7 +41,7 @@ pub(crate) struct Inbound {
 /// One of the streams that a peer may have open to this node.
 pub(crate) struct Slot {
     _own: OwnedSemaphorePermit,
-    _of_all_lanes: Option<OwnedSemaphorePermit>,
+    _of_all_subprotocols: Option<OwnedSemaphorePermit>,
 }
 
 /// Why a stream could not be opened.
@@ -77,19 +77,19 @@ pub(crate) struct OpenRequest {
 #[derive(Clone)]
 pub(crate) struct Control {
     requests: mpsc::Sender<(PeerId, OpenRequest)>,
-    lane: Option<Arc<Opener>>,
+    subprotocol: Option<Arc<Opener>>,
     has_meetings: bool,
 }
 
 impl Control {
-    /// Opens streams to these peers in a lane, on the same connections.
-    pub(crate) fn in_lane(
+    /// Opens streams to these peers in a subprotocol, on the same connections.
+    pub(crate) fn in_subprotocol(
         &self,
         name: &str,
         peers: impl Iterator<Item = PeerId>,
         deadline: Duration,
     ) -> Control {
-        Control { lane: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
+        Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
     /// Sets whether streams also go to peers with other key shares.
@@ -100,15 +100,15 @@ impl Control {
     /// Opens a stream to a connected peer, offering `protocols` in order.
     ///
     /// A single protocol is negotiated without an extra round trip, together with the first bytes written. A refusal
-    /// then shows when the stream is read. In a lane, the peer has accepted the stream when this returns.
+    /// then shows when the stream is read. In a subprotocol, the peer has accepted the stream when this returns.
     pub(crate) async fn open(
         &self,
         peer: PeerId,
         protocols: Vec<StreamProtocol>,
     ) -> Result<(StreamProtocol, Stream), OpenError> {
-        match &self.lane {
+        match &self.subprotocol {
             // Boxed, so that the tasks that send for duties stay small.
-            Some(lane) => Box::pin(lane.open(self, peer, protocols)).await,
+            Some(subprotocol) => Box::pin(subprotocol.open(self, peer, protocols)).await,
             None => self.negotiate(peer, protocols).await,
         }
     }
@@ -153,7 +153,7 @@ impl StreamSlots {
     }
 
     fn of(&self, peer: &PeerId) -> Arc<Semaphore> {
-        // Guests and relays have no slots outside lanes.
+        // Guests and relays have no slots outside subprotocols.
         self.0.get(peer).cloned().unwrap_or_else(|| Arc::new(Semaphore::new(0)))
     }
 }
@@ -163,7 +163,7 @@ pub(crate) struct Behaviour {
     protocols: Arc<[StreamProtocol]>,
     limits: Limits,
     slots: StreamSlots,
-    lanes: Lanes,
+    subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
@@ -187,8 +187,8 @@ impl Behaviour {
         let (inbound, receiver) = mpsc::channel(peers.len().max(1) * limits.streams_per_peer);
         let (sender, requests) = mpsc::channel(OPEN_REQUESTS);
         let behaviour = Behaviour {
-            protocols: protocols.into_iter().chain([lanes::PROTOCOL]).collect(),
-            lanes: Lanes::default(),
+            protocols: protocols.into_iter().chain([subprotocols::PROTOCOL]).collect(),
+            subprotocols: Subprotocols::default(),
             limits,
             slots,
             inbound,
@@ -196,25 +196,25 @@ impl Behaviour {
             chosen: BTreeMap::new(),
             meetings: BTreeMap::new(),
         };
-        (behaviour, Control { requests: sender, lane: None, has_meetings: false }, receiver)
+        (behaviour, Control { requests: sender, subprotocol: None, has_meetings: false }, receiver)
     }
 
-    pub(crate) fn lanes(&self) -> &Lanes {
-        &self.lanes
+    pub(crate) fn subprotocols(&self) -> &Subprotocols {
+        &self.subprotocols
     }
 
     fn handler(&self, peer: PeerId) -> Handler {
-        // Guests and relays outside the cluster are connected too. They can only ask for a lane, which knows its peers.
+        // Guests and relays outside the cluster are connected too. They can only ask for a subprotocol, which knows its peers.
         let protocols = if self.slots.0.contains_key(&peer) {
             Arc::clone(&self.protocols)
         } else {
-            Arc::new([lanes::PROTOCOL])
+            Arc::new([subprotocols::PROTOCOL])
         };
         Handler::new(
             peer,
             protocols,
             self.slots.of(&peer),
-            self.lanes.clone(),
+            self.subprotocols.clone(),
             self.inbound.clone(),
             self.limits.receive_deadline,
             self.limits.send_deadline,

@@ -1,4 +1,4 @@
-//! Nodes that may connect for a short time to ask questions in a lane (docs/protocol/recovery.md).
+//! Nodes that may connect for a short time to ask questions in a subprotocol (docs/protocol/recovery.md).
 //!
 //! A visitor has an identity of its own, so it is never taken for the peer with the same node key, which may run at the same time. Unlike
 //! a guest it is not dialled, and gets no relay.

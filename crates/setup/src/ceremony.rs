@@ -55,7 +55,7 @@ const LINGER: Duration = Duration::from_secs(10);
 /// How long a node waits for other operators at one step of a set-up or a ceremony.
 pub const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
-/// A ceremony in a lane ends without keys if the new lock is not signed so many epochs before the old shares stop. Operators need
+/// A ceremony in a subprotocol ends without keys if the new lock is not signed so many epochs before the old shares stop. Operators need
 /// that time to bring the new keystores to what signs, or to withdraw the promise.
 pub const SPARE_EPOCHS: u64 = 2;
 
@@ -99,15 +99,15 @@ pub struct Options {
 }
 
 /// Makes a ceremony run over the connections of a running cluster.
-pub struct InLane {
-    /// The lane, which is named by [`lane_name`].
-    pub lane: net::Lane,
+pub struct InSubprotocol {
+    /// The subprotocol, which is named by [`subprotocol_name`].
+    pub subprotocol: net::Subprotocol,
     /// Ends the ceremony and withdraws the ledger's promise, unless this node has signed the lock.
     pub call_off: CancellationToken,
 }
 
-/// The lane of the ceremony that carries out this suggestion. Nodes that have agreed on another one do not meet in it.
-pub fn lane_name(suggestion: change::Id) -> String {
+/// The subprotocol of the ceremony that carries out this suggestion. Nodes that have agreed on another one do not meet in it.
+pub fn subprotocol_name(suggestion: change::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
 
@@ -174,22 +174,22 @@ pub async fn run(
     take_part(options, None, CancellationToken::new(), report, stop).await
 }
 
-/// Like [`run`], in a lane of a running cluster.
+/// Like [`run`], in a subprotocol of a running cluster.
 ///
 /// # Errors
 /// As [`run`].
-pub async fn in_lane(
+pub async fn in_subprotocol(
     options: Options,
-    InLane { lane, call_off }: InLane,
+    InSubprotocol { subprotocol, call_off }: InSubprotocol,
     report: &mut (dyn FnMut(Progress) + Send),
     stop: CancellationToken,
 ) -> Result<Option<Lock>, Error> {
-    take_part(options, Some(lane), call_off, report, stop).await
+    take_part(options, Some(subprotocol), call_off, report, stop).await
 }
 
 async fn take_part(
     options: Options,
-    lane: Option<net::Lane>,
+    subprotocol: Option<net::Subprotocol>,
     call_off: CancellationToken,
     report: &mut (dyn FnMut(Progress) + Send),
     stop: CancellationToken,
@@ -199,8 +199,8 @@ async fn take_part(
     require_ledger(&options).await?;
     let fees = Arc::new(FeeHandover::begin(options.plan.running_lock(), options.fee_files.as_ref())?);
     let mut config = network(&options)?;
-    let is_carried = lane.as_ref().is_some_and(|lane| lane.carrier.is_some());
-    config.host.lane = lane;
+    let is_carried = subprotocol.as_ref().is_some_and(|subprotocol| subprotocol.carrier.is_some());
+    config.host.subprotocol = subprotocol;
     if options.finished_lock.is_none() && !is_carried {
         require_reachable_peer(&config)?;
         peers::require_free(&options.p2p_tcp_addresses)?;
@@ -340,7 +340,7 @@ pub(crate) fn network_of(
         relays: peers::relays(relays),
         limits: net::Limits::default(),
         refused: None,
-        lane: None,
+        subprotocol: None,
     };
     Ok(net::ceremony::Config {
         host,

@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that carries lanes and looks after their guests.
+//! The part of the [`Driver`] that carries subprotocols and looks after their guests.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use super::driver::Driver;
 use crate::address::is_dialable;
 use crate::error::Error;
 use crate::event::ConnectedPeers;
-use crate::lane::{MAX_GUESTS, MAX_LANES, Opening, Request};
 use crate::streams::Inbound;
+use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long a guest stays connected after its last lane has closed. This node may be the first to leave a ceremony, and
+/// How long a guest stays connected after its last subprotocol has closed. This node may be the first to leave a ceremony, and
 /// the relay through which the guest says goodbye to the others.
 const LINGER: Duration = Duration::from_secs(2);
 
@@ -24,7 +24,7 @@ impl Driver {
     pub(super) fn on_request(&mut self, request: Request) {
         // A reply fails only when the caller has given up.
         match request {
-            Request::Open(lane, reply) => drop(reply.send(self.open_lane(lane))),
+            Request::Open(subprotocol, reply) => drop(reply.send(self.open_subprotocol(subprotocol))),
             Request::Follow(mapping) => self.mapping = mapping,
             Request::Recall(peer, addresses) => {
                 self.addresses.recall(peer, &addresses);
@@ -39,10 +39,10 @@ impl Driver {
         }
     }
 
-    fn open_lane(&mut self, lane: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
-        // A lane of this name may have been shut down a moment ago.
-        self.close_lanes();
-        let new: Vec<PeerId> = lane
+    fn open_subprotocol(&mut self, subprotocol: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
+        // A subprotocol of this name may have been shut down a moment ago.
+        self.close_subprotocols();
+        let new: Vec<PeerId> = subprotocol
             .peers
             .keys()
             .copied()
@@ -51,43 +51,52 @@ impl Driver {
         let free: Vec<PeerIndex> =
             self.members.free().take(MAX_GUESTS - self.members.guests().count()).collect();
         let refusals = [
-            (self.lanes.iter().any(|open| open.name == lane.name), "one of this name is open already"),
-            (self.lanes.len() >= MAX_LANES, "too many are open"),
+            (
+                self.subprotocols.iter().any(|open| open.name == subprotocol.name),
+                "one of this name is open already",
+            ),
+            (self.subprotocols.len() >= MAX_SUBPROTOCOLS, "too many are open"),
             (new.len() > free.len(), "too many peers from outside the cluster are invited"),
             (new.iter().any(|id| self.relays.configured().contains(id)), "one of its peers is a relay"),
         ];
         if let Some((_, why)) = refusals.into_iter().find(|(applies, _)| *applies) {
-            return Err(Error::Lane(why));
+            return Err(Error::Subprotocol(why));
         }
         for (id, peer) in new.into_iter().zip(free) {
             self.members.add_guest(peer, id);
             self.swarm.behaviour_mut().gate.allow(id);
         }
         self.schedule();
-        for (id, (_, addresses)) in &lane.peers {
+        for (id, (_, addresses)) in &subprotocol.peers {
             let Some(peer) = self.members.index(id) else { continue };
-            // Where the cluster's peers are dialled is not a lane's business.
+            // Where the cluster's peers are dialled is not a subprotocol's business.
             if self.members.is_guest(peer) {
                 self.addresses.add(peer, addresses);
                 self.departures.remove(&peer);
             }
             self.hurry(peer);
         }
-        let lanes = self.swarm.behaviour().streams.lanes();
-        let inbound = lanes.open(&lane.name, lane.protocols.clone(), lane.peers.keys().copied());
-        self.lane_ends.push(lane.shutdown.clone().cancelled_owned());
-        self.lanes.push(lane);
+        let subprotocols = self.swarm.behaviour().streams.subprotocols();
+        let inbound = subprotocols.open(
+            &subprotocol.name,
+            subprotocol.protocols.clone(),
+            subprotocol.peers.keys().copied(),
+        );
+        self.subprotocol_ends.push(subprotocol.shutdown.clone().cancelled_owned());
+        self.subprotocols.push(subprotocol);
         self.show_sessions();
         Ok(inbound)
     }
 
-    /// Removes the lanes that are shut down. Guests that have no other lane will be disconnected.
-    pub(super) fn close_lanes(&mut self) {
-        for lane in self.lanes.extract_if(.., |lane| lane.shutdown.is_cancelled()) {
-            self.swarm.behaviour().streams.lanes().close(&lane.name);
+    /// Removes the subprotocols that are shut down. Guests that have no other subprotocol will be disconnected.
+    pub(super) fn close_subprotocols(&mut self) {
+        for subprotocol in self.subprotocols.extract_if(.., |subprotocol| subprotocol.shutdown.is_cancelled())
+        {
+            self.swarm.behaviour().streams.subprotocols().close(&subprotocol.name);
         }
-        let has_lane = |id: &PeerId| self.lanes.iter().any(|lane| lane.peers.contains_key(id));
-        for (peer, _) in self.members.guests().filter(|(_, id)| !has_lane(id)) {
+        let has_subprotocol =
+            |id: &PeerId| self.subprotocols.iter().any(|subprotocol| subprotocol.peers.contains_key(id));
+        for (peer, _) in self.members.guests().filter(|(_, id)| !has_subprotocol(id)) {
             self.departures.entry(peer).or_insert(Instant::now() + LINGER);
         }
     }
@@ -128,23 +137,27 @@ impl Driver {
         }
     }
 
-    /// Tells the host and each lane which of their peers are connected.
+    /// Tells the host and each subprotocol which of their peers are connected.
     pub(super) fn show_sessions(&self) {
         let replace =
             |shown: &mut ConnectedPeers, now: ConnectedPeers| std::mem::replace(shown, now) != *shown;
         let own = self.sessions.iter().filter(|(peer, _)| !self.members.is_guest(**peer));
         let own = own.map(|(peer, session)| (*peer, *session)).collect();
         self.told.connected.send_if_modified(|shown| replace(shown, own));
-        for lane in &self.lanes {
+        for subprotocol in &self.subprotocols {
             let session = |id| {
                 let peer = self.members.index(id)?;
                 match self.sessions.get(&peer) {
-                    None if lane.has_meetings => Some(self.meeting_with(peer)?.session),
+                    None if subprotocol.has_meetings => Some(self.meeting_with(peer)?.session),
                     session => session.copied(),
                 }
             };
-            let now = lane.peers.iter().filter_map(|(id, (index, _))| Some((*index, session(id)?))).collect();
-            lane.connected.send_if_modified(|shown| replace(shown, now));
+            let now = subprotocol
+                .peers
+                .iter()
+                .filter_map(|(id, (index, _))| Some((*index, session(id)?)))
+                .collect();
+            subprotocol.connected.send_if_modified(|shown| replace(shown, now));
         }
     }
 }

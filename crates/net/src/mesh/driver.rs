@@ -25,7 +25,6 @@ use crate::address_book::AddressBook;
 use crate::config::{HostConfig, OtherShares, Purpose};
 use crate::event::ConnectedPeers;
 use crate::gate::UnknownPeer;
-use crate::lane::{Opening, Request};
 use crate::limits::Limits;
 use crate::listeners::try_port;
 use crate::mapping::Mapping;
@@ -33,6 +32,7 @@ use crate::metrics::{self, Metrics};
 use crate::redial::Redial;
 use crate::relay::Queries;
 use crate::roster::Roster;
+use crate::subprotocol::{Opening, Request};
 use crate::unreachable::UnreachablePeers;
 
 pub(crate) struct Driver {
@@ -74,10 +74,10 @@ pub(crate) struct Driver {
     /// The connections to each peer's node with other key shares, the oldest first.
     pub(super) meetings: BTreeMap<PeerIndex, Vec<Meeting>>,
     pub(super) told: Told,
-    pub(super) lanes: Vec<Opening>,
-    pub(super) lane_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
-    lane_requests: mpsc::Receiver<Request>,
-    /// When to disconnect the guests that have no lane any more.
+    pub(super) subprotocols: Vec<Opening>,
+    pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
+    subprotocol_requests: mpsc::Receiver<Request>,
+    /// When to disconnect the guests that have no subprotocol any more.
     pub(super) departures: BTreeMap<PeerIndex, Instant>,
     refused: Option<mpsc::Sender<PeerId>>,
     dial_requests: mpsc::Receiver<PeerIndex>,
@@ -132,7 +132,7 @@ impl Driver {
         (host, purpose): (&HostConfig, Purpose),
         roster: Arc<Roster>,
         told: Told,
-        (dial_requests, lane_requests, relay_answers): (
+        (dial_requests, subprotocol_requests, relay_answers): (
             mpsc::Receiver<PeerIndex>,
             mpsc::Receiver<Request>,
             Queries,
@@ -176,10 +176,10 @@ impl Driver {
             unreachable: UnreachablePeers::default(),
             connections,
             told,
-            lanes: Vec::new(),
+            subprotocols: Vec::new(),
             departures: BTreeMap::new(),
-            lane_ends: FuturesUnordered::new(),
-            lane_requests,
+            subprotocol_ends: FuturesUnordered::new(),
+            subprotocol_requests,
             refused: host.refused.clone(),
             dial_requests,
             sessions: ConnectedPeers::new(),
@@ -266,8 +266,8 @@ impl Driver {
                     self.hurry(peer);
                     self.hurry_circuit(peer, Instant::now());
                 }
-                Some(request) = self.lane_requests.recv() => self.on_request(request),
-                Some(()) = self.lane_ends.next() => self.close_lanes(),
+                Some(request) = self.subprotocol_requests.recv() => self.on_request(request),
+                Some(()) = self.subprotocol_ends.next() => self.close_subprotocols(),
                 Some((source, relay)) = self.relay_answers.answers.recv() => self.on_relay_known(source, relay),
                 _ = ticks.tick() => self.on_tick(),
                 () = until(due) => self.dial_due(),

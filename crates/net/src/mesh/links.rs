@@ -90,7 +90,7 @@ pub(super) struct Meeting {
     /// The key shares that the node has announced.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
-    /// The number by which lanes tell this meeting from the next.
+    /// The number by which subprotocols tell this meeting from the next.
     pub(super) session: u64,
 }
 

@@ -71,7 +71,7 @@ impl Driver {
         }
     }
 
-    /// The meeting on which lanes reach the peer.
+    /// The meeting on which subprotocols reach the peer.
     pub(super) fn meeting_with(&self, peer: PeerIndex) -> Option<&Meeting> {
         self.meetings.get(&peer)?.first()
     }

@@ -1,4 +1,4 @@
-//! Everybody to whom a host keeps connections: its own peers, and the guests of its lanes.
+//! Everybody to whom a host keeps connections: its own peers, and the guests of its subprotocols.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

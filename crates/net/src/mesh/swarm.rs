@@ -12,12 +12,12 @@ use super::transport;
 use crate::config::{HostConfig, Software};
 use crate::error::Error;
 use crate::handshakes::Handshakes;
-use crate::lane::MAX_GUESTS;
 use crate::limits::Limits;
 use crate::listeners::{Opened, listen};
 use crate::metrics::Metrics;
 use crate::relay::Contained;
 use crate::roster::{key_pair, peer_id};
+use crate::subprotocol::MAX_GUESTS;
 use crate::visitors::Visitors;
 use crate::{containment, gate, streams};
 
@@ -108,7 +108,7 @@ fn build(
         .build())
 }
 
-/// Relays between peers of the cluster and guests of its lanes. The gate refuses everyone else except visitors.
+/// Relays between peers of the cluster and guests of its subprotocols. The gate refuses everyone else except visitors.
 ///
 /// Any node can help: two peers that both are connected to it may not reach each other. The limits leave room for a
 /// cluster in which all others depend on this node, and end what one peer could use up.

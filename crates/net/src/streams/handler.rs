@@ -17,7 +17,7 @@ use libp2p::swarm::{ConnectionHandler, ConnectionHandlerEvent, StreamProtocol, S
 use libp2p::{PeerId, Stream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::lanes::{self, Lanes};
+use super::subprotocols::{self, Subprotocols};
 use super::{Inbound, OpenError, OpenRequest, Slot};
 
 type Event = ConnectionHandlerEvent<Offer, OpenRequest, Infallible>;
@@ -27,7 +27,7 @@ pub(crate) struct Handler {
     peer: PeerId,
     protocols: Arc<[StreamProtocol]>,
     slots: Arc<Semaphore>,
-    lanes: Lanes,
+    subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
     /// How long an inbound stream may negotiate and wait for its slot.
     inbound_timeout: Duration,
@@ -43,17 +43,27 @@ impl Handler {
         peer: PeerId,
         protocols: Arc<[StreamProtocol]>,
         slots: Arc<Semaphore>,
-        lanes: Lanes,
+        subprotocols: Subprotocols,
         inbound: mpsc::Sender<Inbound>,
         inbound_timeout: Duration,
         outbound_timeout: Duration,
     ) -> Handler {
         let (requests, waker) = (VecDeque::new(), None);
-        Handler { peer, protocols, slots, lanes, inbound, inbound_timeout, outbound_timeout, requests, waker }
+        Handler {
+            peer,
+            protocols,
+            slots,
+            subprotocols,
+            inbound,
+            inbound_timeout,
+            outbound_timeout,
+            requests,
+            waker,
+        }
     }
 
     fn hand_over(&mut self, (protocol, stream, slot): (StreamProtocol, Stream, OwnedSemaphorePermit)) {
-        let slot = Slot { _own: slot, _of_all_lanes: None };
+        let slot = Slot { _own: slot, _of_all_subprotocols: None };
         let inbound = Inbound { peer: self.peer, protocol, stream, slot };
         // The channel has an entry for each slot, so this fails only when the host shuts down.
         if self.inbound.try_send(inbound).is_err() {
@@ -75,7 +85,7 @@ impl ConnectionHandler for Handler {
             peer: self.peer,
             protocols: Arc::clone(&self.protocols),
             slots: Arc::clone(&self.slots),
-            lanes: self.lanes.clone(),
+            subprotocols: self.subprotocols.clone(),
         };
         SubstreamProtocol::new(accept, ()).with_timeout(self.inbound_timeout)
     }
@@ -134,10 +144,10 @@ fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
     }
 }
 
-/// Accepts any of our protocols as soon as the peer has a free slot. Streams of lanes go to their lanes.
+/// Accepts any of our protocols as soon as the peer has a free slot. Streams of subprotocols go to their subprotocols.
 pub(crate) struct Accept {
     peer: PeerId,
-    lanes: Lanes,
+    subprotocols: Subprotocols,
     protocols: Arc<[StreamProtocol]>,
     slots: Arc<Semaphore>,
 }
@@ -157,8 +167,12 @@ impl InboundUpgrade<Stream> for Accept {
     type Future = BoxFuture<'static, Result<Self::Output, Self::Error>>;
 
     fn upgrade_inbound(self, stream: Stream, protocol: StreamProtocol) -> Self::Future {
-        if protocol == lanes::PROTOCOL {
-            return self.lanes.accept(self.peer, stream).map(|accepted| accepted.map(|()| None)).boxed();
+        if protocol == subprotocols::PROTOCOL {
+            return self
+                .subprotocols
+                .accept(self.peer, stream)
+                .map(|accepted| accepted.map(|()| None))
+                .boxed();
         }
         let slot = self.slots.acquire_owned();
         slot.map(|slot| Ok(Some((protocol, stream, slot.map_err(std::io::Error::other)?)))).boxed()

@@ -38,7 +38,7 @@ pub(crate) fn config(me: u8, count: u8) -> Config {
         relays: net::RelayConfig::default(),
         limits: Limits::default(),
         refused: None,
-        lane: None,
+        subprotocol: None,
     };
     Config {
         host,

@@ -9,7 +9,6 @@ mod crowding;
 mod dialects;
 mod hostile;
 mod hosts;
-mod lanes;
 mod other_programs;
 mod priorities;
 mod queues;
@@ -19,4 +18,5 @@ mod relays;
 #[allow(dead_code, reason = "some samples serve only the tests of `wire`")]
 #[path = "../../../wire/tests/it/samples.rs"]
 mod samples;
+mod subprotocols;
 mod watermarks;

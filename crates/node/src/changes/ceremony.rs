@@ -11,7 +11,7 @@ use eth::Epoch;
 use futures::FutureExt;
 use net::PeerAddress;
 use parking_lot::Mutex;
-use setup::ceremony::{self, CharonVersion, FeeFiles, InLane, Options, Progress, SPARE_EPOCHS};
+use setup::ceremony::{self, CharonVersion, FeeFiles, InSubprotocol, Options, Progress, SPARE_EPOCHS};
 use store::clock::{EpochClock, unix_now};
 use store::cluster_files;
 use store::ledger_control::LedgerControl;
@@ -193,9 +193,11 @@ async fn take_part(
     let preparing = Arc::clone(&context);
     let options = tokio::task::spawn_blocking(move || ceremony_options(&preparing, &content)).await;
     let options = options.map_err(|error| ceremony_error(&error))??;
-    let lane = InLane { lane: context.lane(ceremony::lane_name(id)), call_off };
+    let subprotocol =
+        InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &text);
-    if ceremony::in_lane(options, lane, &mut report, CancellationToken::new()).await?.is_some() {
+    if ceremony::in_subprotocol(options, subprotocol, &mut report, CancellationToken::new()).await?.is_some()
+    {
         return Ok(None);
     }
     let promised = context.ledger.promised_handover().await.ok().flatten();

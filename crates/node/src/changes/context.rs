@@ -72,7 +72,7 @@ impl Context {
     }
 
     /// Returns the configuration of a host that talks to the cluster's peers in the subprotocol `name`.
-    pub(super) fn lane_host(&self, name: &str) -> net::HostConfig {
+    pub(super) fn subprotocol_host(&self, name: &str) -> net::HostConfig {
         net::HostConfig {
             key: self.key.clone(),
             me: self.me,
@@ -82,12 +82,12 @@ impl Context {
             relays: net::peers::relays(&[]),
             limits: net::Limits::default(),
             refused: None,
-            lane: Some(self.lane(name.to_owned())),
+            subprotocol: Some(self.subprotocol(name.to_owned())),
         }
     }
 
     /// Returns the subprotocol `name`, carried over the node's existing connections.
-    pub(super) fn lane(&self, name: String) -> net::Lane {
-        net::Lane { name, carrier: Some(self.host.carrier()) }
+    pub(super) fn subprotocol(&self, name: String) -> net::Subprotocol {
+        net::Subprotocol { name, carrier: Some(self.host.carrier()) }
     }
 }

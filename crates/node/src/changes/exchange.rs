@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::context::Context;
 
 /// The name and version of the subprotocol that exchanges statements.
-const LANE: &str = "changes/1";
+const SUBPROTOCOL: &str = "changes/1";
 
 /// The pause between two questions to a peer while neither node has new statements. These questions only make up for lost messages.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
@@ -57,7 +57,8 @@ struct Peer {
 impl Exchange {
     pub(super) async fn start(context: &Context) -> Result<Exchange, net::Error> {
         let limits = QuestionLimits { question_bytes: QUESTION_BYTES, answer_bytes: ANSWER_BYTES };
-        let (host, questions) = joining::Host::start_with(context.lane_host(LANE), limits).await?;
+        let (host, questions) =
+            joining::Host::start_with(context.subprotocol_host(SUBPROTOCOL), limits).await?;
         let host = Arc::new(host);
         let cluster = context.host.clone();
         Ok(Exchange {

@@ -25,7 +25,7 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use self::catch_up::CatchUp;
-use self::messages::{Asked, LANE, LIMITS, News, Request};
+use self::messages::{Asked, LIMITS, News, Request, SUBPROTOCOL};
 use self::parcels::Parcels;
 use super::context::Context;
 use super::locks::Locks;
@@ -50,8 +50,8 @@ pub(super) struct RecoveryProtocol {
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, nodes) = recovery.admit_visitors();
     let carrier = Some(recovery.context.host.carrier().with_meetings());
-    let lane = Some(net::Lane { name: LANE.to_owned(), carrier });
-    let config = HostConfig { peers, lane, ..recovery.context.lane_host(LANE) };
+    let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
+    let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
     let (host, questions) = match Host::start_with(config, LIMITS).await {
         Ok(started) => started,
         Err(error) => {

@@ -139,7 +139,7 @@ pub(super) fn network(
         relays: peers::relays(&config.p2p_relays),
         limits,
         refused: None,
-        lane: None,
+        subprotocol: None,
     };
     net::Config {
         host,

@@ -193,7 +193,7 @@ impl First {
             relays: peers::relays(&connection.relays),
             limits: net::Limits::default(),
             refused: Some(refused),
-            lane: None,
+            subprotocol: None,
         })
     }
 

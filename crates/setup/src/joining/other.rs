@@ -261,7 +261,7 @@ impl Other {
             relays: peers::relays(&self.relays(connection)),
             limits: net::Limits::default(),
             refused: None,
-            lane: None,
+            subprotocol: None,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! A newcomer joins a running cluster: it asks the node that has invited it, in a lane of that node (docs/protocol/joining.md).
+//! A newcomer joins a running cluster: it asks the node that has invited it, in a subprotocol of that node (docs/protocol/joining.md).
 //!
 //! ```text
 //!   newcomer ── Part ──► the lock, the changed fee recipients

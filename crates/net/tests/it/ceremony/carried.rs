@@ -1,8 +1,8 @@
-//! A ceremony in a lane of running nodes.
+//! A ceremony in a subprotocol of running nodes.
 
 use ::cluster::Enr;
 use dkg::{Change, Compatibility, Plan};
-use net::{Event, HostConfig, Lane, To};
+use net::{Event, HostConfig, Subprotocol, To};
 use qbft::PeerIndex;
 use tokio::time::Instant;
 use wire::ceremony::CharonVersion;
@@ -38,13 +38,13 @@ async fn a_newcomer_without_a_port_gets_shares_from_nodes_that_go_on_with_their_
     let carriers = [Some(&nodes[0]), None, Some(&nodes[1]), Some(&nodes[2])];
     let mut operators = Vec::new();
     for (plan, node) in plans.iter().zip(carriers) {
-        let in_lane = |host: &mut HostConfig| {
+        let in_subprotocol = |host: &mut HostConfig| {
             let carrier = node.map(|node| node.host.carrier());
-            host.lane = Some(Lane { name: "ceremony/1".to_owned(), carrier });
+            host.subprotocol = Some(Subprotocol { name: "ceremony/1".to_owned(), carrier });
             host.listen.clear();
             host.peers[0].addresses = nodes[0].host.listening().to_vec();
         };
-        operators.push(start(super::with_host(config_of(plan, CharonVersion::V1_11), in_lane)).await);
+        operators.push(start(super::with_host(config_of(plan, CharonVersion::V1_11), in_subprotocol)).await);
     }
 
     let mut exchanged = 0;

@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
 /// The name and version of the recovery protocol.
-pub(super) const LANE: &str = "line/1";
+pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 2 << 20, answer_bytes: 2 << 20 };
 

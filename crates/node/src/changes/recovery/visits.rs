@@ -12,7 +12,7 @@ use store::learned_addresses::LearnedAddresses;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{Asked, LANE, LIMITS};
+use super::messages::{Asked, LIMITS, SUBPROTOCOL};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
@@ -113,8 +113,8 @@ impl RecoveryProtocol {
             key,
             peers: [me].into_iter().chain(visited).collect(),
             relays: net::peers::relays(&context.config.p2p_relays),
-            lane: Some(net::Lane { name: LANE.to_owned(), carrier: None }),
-            ..context.lane_host(LANE)
+            subprotocol: Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier: None }),
+            ..context.subprotocol_host(SUBPROTOCOL)
         };
         match Host::visit(config, LIMITS).await {
             Ok(host) => Some(host),

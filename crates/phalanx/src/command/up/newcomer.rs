@@ -8,7 +8,7 @@ use change::{Entry, State};
 use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
 use dkg::Compatibility;
-use setup::ceremony::{self, FeeFiles, InLane, Options};
+use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
 use staking::chain_view::ChainView;
 use store::succession::{self, FirstEpoch};
@@ -205,7 +205,7 @@ async fn take_part(
 ) -> anyhow::Result<()> {
     admission.fall_silent();
     let (call_off, leave) = (CancellationToken::new(), stop.clone());
-    let lane = net::Lane { name: ceremony::lane_name(entry.id), carrier: None };
+    let subprotocol = net::Subprotocol { name: ceremony::subprotocol_name(entry.id), carrier: None };
     let (mut display, mut can_leave) = (ProgressDisplay::new(), needs_nothing_more());
     let mut report = |progress| {
         if can_leave(&progress) {
@@ -220,7 +220,7 @@ async fn take_part(
         std::future::pending().await
     };
     let made = tokio::select! {
-        made = ceremony::in_lane(options, InLane { lane, call_off: call_off.clone() }, &mut report, stop) => made,
+        made = ceremony::in_subprotocol(options, InSubprotocol { subprotocol, call_off: call_off.clone() }, &mut report, stop) => made,
         never = watch => never,
     };
     display.end();

@@ -1,6 +1,6 @@
 //! Nodes that can be reached let a newcomer through to the node that has invited it (docs/protocol/joining.md).
 //!
-//! The inviting node names them as relays in the invitation, and asks them in a lane to take the invitation's key as a guest. It asks
+//! The inviting node names them as relays in the invitation, and asks them in a subprotocol to take the invitation's key as a guest. It asks
 //! again and again, so they store nothing, and a restart on either side loses nothing.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use cluster::{NodeKey, NodePublicKey};
 use futures::future::join_all;
 use net::joining::{Host, Question, QuestionLimits};
-use net::{Carrier, HostConfig, Lane, PeerConfig, RelaySource, Survey};
+use net::{Carrier, HostConfig, PeerConfig, RelaySource, Subprotocol, Survey};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::question::{GUEST, INVITER};
 use crate::Error;
 
-const LANE: &str = "guests";
+const SUBPROTOCOL: &str = "guests";
 
 /// A question is the guest's compressed public key, and the answer is one byte.
 const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 33, answer_bytes: 1 };
@@ -35,8 +35,8 @@ const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 /// The most nodes that an invitation names. Each makes it longer.
 const MAX_DOORS: usize = 2;
 
-/// The configuration of a host in a lane of the running node.
-pub(super) fn in_lane(
+/// The configuration of a host in a subprotocol of the running node.
+pub(super) fn in_subprotocol(
     carrier: &Carrier,
     key: &NodeKey,
     name: String,
@@ -53,11 +53,11 @@ pub(super) fn in_lane(
         relays: net::peers::relays(&[]),
         limits: net::Limits::default(),
         refused: None,
-        lane: Some(Lane { name, carrier: Some(carrier.clone()) }),
+        subprotocol: Some(Subprotocol { name, carrier: Some(carrier.clone()) }),
     }
 }
 
-/// A node's part in the lane.
+/// A node's part in the subprotocol.
 pub(super) struct Doors {
     host: Host,
     carrier: Carrier,
@@ -65,10 +65,10 @@ pub(super) struct Doors {
     operators: Vec<(PeerIndex, NodePublicKey)>,
 }
 
-/// The guest of one peer. It may connect while its lane is open.
+/// The guest of one peer. It may connect while its subprotocol is open.
 struct Guest {
     key: NodePublicKey,
-    _lane: Host,
+    _subprotocol: Host,
     since: Instant,
     asked: Instant,
 }
@@ -80,7 +80,8 @@ impl Doors {
         operators: Vec<(PeerIndex, NodePublicKey)>,
     ) -> Result<(Doors, mpsc::Receiver<Question>), Error> {
         let (host, questions) =
-            Host::start_with(in_lane(carrier, key, LANE.to_owned(), operators.clone()), LIMITS).await?;
+            Host::start_with(in_subprotocol(carrier, key, SUBPROTOCOL.to_owned(), operators.clone()), LIMITS)
+                .await?;
         Ok((Doors { host, carrier: carrier.clone(), key: key.clone(), operators }, questions))
     }
 
@@ -114,14 +115,14 @@ impl Doors {
             _ => drop(guests.remove(&question.from)),
         }
         // Nothing reads the guest's questions, so it can only be relayed.
-        let lane = in_lane(
+        let subprotocol = in_subprotocol(
             &self.carrier,
             &self.key,
             format!("guest/{}", question.from),
             [(INVITER, self.key.public_key()), (GUEST, key)],
         );
-        let (_lane, _) = Host::start_with(lane, LIMITS).await.ok()?;
-        guests.insert(question.from, Guest { key, _lane, since: now, asked: now });
+        let (_subprotocol, _) = Host::start_with(subprotocol, LIMITS).await.ok()?;
+        guests.insert(question.from, Guest { key, _subprotocol, since: now, asked: now });
         Some(())
     }
 
@@ -153,7 +154,7 @@ impl Doors {
         }
     }
 
-    /// Earlier releases and Charon do not have the lane, which counts as a refusal.
+    /// Earlier releases and Charon do not have the subprotocol, which counts as a refusal.
     async fn ask(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
         matches!(timeout(PATIENCE, self.host.ask(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
     }

@@ -16,9 +16,11 @@ use store::clock::unix_now;
 use store::{fees, names};
 use tokio::task::block_in_place;
 
-use super::doors::{Doors, in_lane};
+use super::doors::{Doors, in_subprotocol};
 use super::pending::{self, PendingInvitation};
-use super::question::{Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, lane_name, to_json};
+use super::question::{
+    Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, subprotocol_name, to_json,
+};
 use crate::Error;
 use crate::joining::invitation::OF_RUNNING_CLUSTER;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
@@ -116,8 +118,13 @@ impl Inviter {
 
     async fn answer(&self, stored: &mut StoredBoard, pending: &PendingInvitation) -> Result<(), Error> {
         let (me, guest) = (self.key.public_key(), pending.key(&self.key.public_key()).public_key());
-        let lane = in_lane(&self.carrier, &self.key, lane_name(&guest), [(INVITER, me), (GUEST, guest)]);
-        let (host, mut questions) = Host::start_with(lane, LIMITS).await?;
+        let subprotocol = in_subprotocol(
+            &self.carrier,
+            &self.key,
+            subprotocol_name(&guest),
+            [(INVITER, me), (GUEST, guest)],
+        );
+        let (host, mut questions) = Host::start_with(subprotocol, LIMITS).await?;
         let registrations = block_in_place(|| fees::read(&self.overrides_file)).unwrap_or_default();
         let (lock, fees) = block_in_place(|| (self.lock.to_json(), to_json(&registrations)));
         let mut exit_record = Vec::new();

@@ -11,14 +11,16 @@ use change::{Board, Entry, Kind, State, Statement};
 use cluster::{GroupKey, Lock, NodeKey, OperatorName, utc_time};
 use eth::ValidatorRegistration;
 use net::joining::{Host, Unanswered};
-use net::{HostConfig, Lane, PeerAddress, PeerConfig, RelaySource, peers};
+use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::question::{Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, lane_name, to_json};
+use super::question::{
+    Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, subprotocol_name, to_json,
+};
 use crate::Error;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, FAREWELL, Invitation, InvitationError, failed, listed, places, saved};
@@ -228,7 +230,7 @@ impl Newcomer {
             relays: peers::relays(&self.relays(connection)),
             limits: net::Limits::default(),
             refused: None,
-            lane: Some(Lane { name: lane_name(&key.public_key()), carrier: None }),
+            subprotocol: Some(Subprotocol { name: subprotocol_name(&key.public_key()), carrier: None }),
             key,
         })
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;
 
-/// The two peers of the lane.
+/// The two peers of the subprotocol.
 pub(super) const INVITER: PeerIndex = PeerIndex(0);
 pub(super) const GUEST: PeerIndex = PeerIndex(1);
 
@@ -17,8 +17,8 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 
 pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 16 << 10, answer_bytes: 1 << 20 };
 
-/// The lane of the invitation with this key.
-pub(super) fn lane_name(guest: &NodePublicKey) -> String {
+/// The subprotocol of the invitation with this key.
+pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
     format!("invitation/{}", const_hex::encode(&guest.to_bytes()[1..9]))
 }
 
@@ -84,6 +84,6 @@ mod tests {
             );
         }
         let key = cluster::NodeKey::from_bytes(&[1; 32]).expect("a key").public_key();
-        assert_eq!(lane_name(&key), "invitation/1b84c5567b126440");
+        assert_eq!(subprotocol_name(&key), "invitation/1b84c5567b126440");
     }
 }

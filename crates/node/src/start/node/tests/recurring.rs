@@ -14,7 +14,7 @@ use futures::future::join_all;
 
 use self::attempts::Attempts;
 use self::beacon_node::BeaconNode;
-use self::peer::{Lane, Peer};
+use self::peer::{Peer, Subprotocol};
 use super::*;
 
 /// The engine has no name among the node's tasks.
@@ -25,8 +25,8 @@ const ENGINE: &str = "the engine";
 enum Seen {
     /// In the requests to the beacon node whose paths begin with `path`. A request counts only if its body contains `text`.
     Request { path: &'static str, text: &'static str },
-    /// In the questions that a peer gets in this lane.
-    Question(Lane),
+    /// In the questions that a peer gets in this subprotocol.
+    Question(Subprotocol),
     /// In the brake's file. Its job stands for all jobs of the node's lifecycle, which `changes::lifecycle::jobs` repeats alike.
     BrakeFile,
 }
@@ -61,8 +61,8 @@ const ACTIONS: &[(&str, Seen)] = &[
         "the task that follows the fork schedule",
         request("/eth/v1/beacon/states/head/finality_checkpoints", ""),
     ),
-    ("the task that exchanges ends and parcels", Seen::Question(Lane::Ends)),
-    ("the task that follows suggested changes", Seen::Question(Lane::Changes)),
+    ("the task that exchanges ends and parcels", Seen::Question(Subprotocol::Ends)),
+    ("the task that follows suggested changes", Seen::Question(Subprotocol::Changes)),
     ("the task of the node's life", Seen::BrakeFile),
 ];
 
@@ -119,9 +119,9 @@ async fn each_recurring_action_is_tried_a_second_time_and_again_after_a_failure(
                 beacon_node.count_requests(path, text, attempts.clone());
                 format!("{task}, {path}")
             }
-            Seen::Question(lane) => {
-                peer.count_questions(lane, attempts.clone()).await;
-                format!("{task}, {lane:?}")
+            Seen::Question(subprotocol) => {
+                peer.count_questions(subprotocol, attempts.clone()).await;
+                format!("{task}, {subprotocol:?}")
             }
             Seen::BrakeFile => {
                 brake::store_earlier_slashing(&config.data);

@@ -18,7 +18,7 @@ use crate::start::settings;
 const ME: PeerIndex = PeerIndex(0);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Lane {
+pub(super) enum Subprotocol {
     /// The ends of locks, and parcels.
     Ends,
     /// Suggestions, and the answers to them.
@@ -58,10 +58,10 @@ impl Peer {
         PeerAddress { peer: ME.0, address: self.host.listening()[0].to_string() }
     }
 
-    pub(super) async fn count_questions(&self, lane: Lane, attempts: Attempts) {
-        let name = match lane {
-            Lane::Ends => "line/1",
-            Lane::Changes => "changes/1",
+    pub(super) async fn count_questions(&self, subprotocol: Subprotocol, attempts: Attempts) {
+        let name = match subprotocol {
+            Subprotocol::Ends => "line/1",
+            Subprotocol::Changes => "changes/1",
         };
         let config = net::HostConfig {
             key: self.key.clone(),
@@ -72,23 +72,23 @@ impl Peer {
             relays: net::peers::relays(&[]),
             limits: net::Limits::default(),
             refused: None,
-            lane: Some(net::Lane { name: name.to_owned(), carrier: Some(self.host.carrier()) }),
+            subprotocol: Some(net::Subprotocol { name: name.to_owned(), carrier: Some(self.host.carrier()) }),
         };
         let limits = QuestionLimits { question_bytes: 1 << 20, answer_bytes: 1 << 20 };
         let (host, mut questions) = joining::Host::start_with(config, limits).await.expect("the lane opens");
         let key = self.key.clone();
         let lock_hash = self.lock_hash;
         tokio::spawn(async move {
-            let _open_lane = host;
+            let _open_subprotocol = host;
             let mut answers = 0;
             while let Some(question) = questions.recv().await {
                 if attempts.count() == Outcome::Failure {
                     continue;
                 }
                 answers += 1;
-                question.answer(match lane {
-                    Lane::Ends => br#"{"reports":[]}"#.to_vec(),
-                    Lane::Changes => answer_with_news(lock_hash, &key, answers),
+                question.answer(match subprotocol {
+                    Subprotocol::Ends => br#"{"reports":[]}"#.to_vec(),
+                    Subprotocol::Changes => answer_with_news(lock_hash, &key, answers),
                 });
             }
         });

@@ -1,11 +1,11 @@
-//! Lanes on the connections of running hosts, and their guests.
+//! Subprotocols on the connections of running hosts, and their guests.
 
 use std::collections::BTreeSet;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::SubstreamBox;
 use net::joining::{Host, Question, QuestionLimits};
-use net::{Class, Event, HostConfig, Lane, PeerConfig, To};
+use net::{Class, Event, HostConfig, PeerConfig, Subprotocol, To};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -14,13 +14,13 @@ use crate::cluster::{Node, TIMEOUT, config, connected, knowing, start, wait_unti
 use crate::raw_peer::{RawPeer, frame};
 use crate::samples::{key, partials};
 
-const LANES: &str = "/phalanx/lane/1";
+const SUBPROTOCOLS: &str = "/phalanx/lane/1";
 const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 100, answer_bytes: 200 };
 /// The key of a guest.
 const GUEST: u8 = 50;
 
-/// A lane of the peers with these keys, numbered in this order.
-fn lane(name: &str, me: u8, keys: &[u8], carrier: Option<&Node>) -> HostConfig {
+/// A subprotocol of the peers with these keys, numbered in this order.
+fn subprotocol(name: &str, me: u8, keys: &[u8], carrier: Option<&Node>) -> HostConfig {
     let peer = |(index, number): (u8, &u8)| PeerConfig {
         index: PeerIndex(index),
         public_key: key(*number).public_key(),
@@ -28,9 +28,10 @@ fn lane(name: &str, me: u8, keys: &[u8], carrier: Option<&Node>) -> HostConfig {
         name: None,
     };
     let peers: Vec<PeerConfig> = (0..).zip(keys).map(peer).collect();
-    let lane = Some(Lane { name: name.to_owned(), carrier: carrier.map(|node| node.host.carrier()) });
+    let subprotocol =
+        Some(Subprotocol { name: name.to_owned(), carrier: carrier.map(|node| node.host.carrier()) });
     let mine = peers.iter().find(|peer| peer.public_key == key(me).public_key()).expect("it takes part");
-    HostConfig { key: key(me), me: mine.index, peers, lane, ..config(0, 1).host }
+    HostConfig { key: key(me), me: mine.index, peers, subprotocol, ..config(0, 1).host }
 }
 
 async fn open(config: HostConfig) -> (Host, mpsc::Receiver<Question>) {
@@ -74,13 +75,13 @@ async fn byte(stream: &mut SubstreamBox) -> u8 {
     byte[0]
 }
 
-/// Opens a stream of lanes with this header. Returns it with the host's answer.
+/// Opens a stream of subprotocols with this header. Returns it with the host's answer.
 async fn enter(peer: &RawPeer, header: &[u8]) -> (SubstreamBox, u8) {
-    let mut stream = peer.open(LANES).await;
+    let mut stream = peer.open(SUBPROTOCOLS).await;
     stream.write_all(header).await.expect("the connection is open");
     stream.flush().await.expect("the connection is open");
     line(&mut stream).await;
-    assert_eq!(line(&mut stream).await.trim_end(), LANES);
+    assert_eq!(line(&mut stream).await.trim_end(), SUBPROTOCOLS);
     let answer = byte(&mut stream).await;
     (stream, answer)
 }
@@ -90,16 +91,16 @@ async fn partials_arrive(node: &mut Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_opens_and_reopens_on_the_connection_that_is_there() {
+async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
     let nodes = connected(2).await;
     let made = || nodes[0].metric("p2p_peer_connection_total", "");
     let before = made();
-    let (asking, _questions) = open(lane("changes", 0, &[1, 0], Some(&nodes[0]))).await;
+    let (asking, _questions) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
     assert_eq!(asking.connected(), [PeerIndex(0)].into(), "the lane has its own indices");
-    let _other = echo(lane("other", 1, &[1, 0], Some(&nodes[1]))).await;
+    let _other = echo(subprotocol("other", 1, &[1, 0], Some(&nodes[1]))).await;
     for _ in 0..3 {
         assert!(asking.ask(PeerIndex(0), b"?").await.is_err(), "the peer has no such lane");
-        let answering = echo(lane("changes", 1, &[1, 0], Some(&nodes[1]))).await;
+        let answering = echo(subprotocol("changes", 1, &[1, 0], Some(&nodes[1]))).await;
         assert_eq!(asking.ask(PeerIndex(0), b"?").await.as_deref(), Ok(&b"\x01?"[..]));
         assert!(asking.ask(PeerIndex(0), &[0; 101]).await.is_err(), "the question is too large");
         drop(answering);
@@ -114,19 +115,19 @@ async fn a_lane_opens_and_reopens_on_the_connection_that_is_there() {
 async fn a_peer_of_an_earlier_release_leaves_a_question_unanswered_and_is_not_blamed() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let (asking, _questions) = open(lane("changes", 0, &[0, 1], Some(&node))).await;
+    let (asking, _questions) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
     wait_until(|| !asking.connected().is_empty()).await;
-    let (answer, ()) = tokio::join!(asking.ask(PeerIndex(1), b"?"), peer.refuse(LANES));
+    let (answer, ()) = tokio::join!(asking.ask(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
     assert!(answer.is_err());
     assert_eq!(node.metric("p2p_peer_faults", ""), 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_guest_can_open_only_its_lanes_and_leaves_with_the_last() {
+async fn a_guest_can_open_only_its_subprotocols_and_leaves_with_the_last() {
     let node = start(config(0, 2)).await;
-    let first = echo(lane("a", 0, &[0, GUEST], Some(&node))).await;
-    let second = echo(lane("b", 0, &[0, GUEST], Some(&node))).await;
-    let _closed_to_it = echo(lane("c", 0, &[0, 1], Some(&node))).await;
+    let first = echo(subprotocol("a", 0, &[0, GUEST], Some(&node))).await;
+    let second = echo(subprotocol("b", 0, &[0, GUEST], Some(&node))).await;
+    let _closed_to_it = echo(subprotocol("c", 0, &[0, 1], Some(&node))).await;
     let mut guest = RawPeer::connect(&key(GUEST), &node.host.listening()[0]).await;
 
     for protocol in
@@ -156,12 +157,12 @@ async fn a_guest_can_open_only_its_lanes_and_leaves_with_the_last() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over five seconds"]
-async fn a_node_without_a_port_dials_its_guest_each_time_the_lane_opens() {
+async fn a_node_without_a_port_dials_its_guest_each_time_the_subprotocol_opens() {
     let node = start(with_host(config(0, 2), |host| host.listen.clear())).await;
     let listen = vec!["/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("a multiaddr")];
-    let guest = echo(HostConfig { listen, ..lane("invitation/0f", GUEST, &[0, GUEST], None) }).await;
+    let guest = echo(HostConfig { listen, ..subprotocol("invitation/0f", GUEST, &[0, GUEST], None) }).await;
     for _ in 0..2 {
-        let mut config = lane("invitation/0f", 0, &[0, GUEST], Some(&node));
+        let mut config = subprotocol("invitation/0f", 0, &[0, GUEST], Some(&node));
         config.peers[1].addresses = guest.listening().to_vec();
         let inviting = echo(config).await;
         assert_eq!(answer(&inviting, 1).await, b"\x00?");
@@ -172,12 +173,12 @@ async fn a_node_without_a_port_dials_its_guest_each_time_the_lane_opens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stuck_lanes_refuse_further_streams_and_leave_duties_theirs() {
+async fn stuck_subprotocols_refuse_further_streams_and_leave_duties_theirs() {
     let mut node = start(with_host(config(0, 2), |host| host.limits.streams_per_peer = 2)).await;
     let peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let (mut lanes, mut stuck, mut accepted) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut subprotocols, mut stuck, mut accepted) = (Vec::new(), Vec::new(), Vec::new());
     for name in ["a", "b", "c"] {
-        lanes.push(open(lane(name, 0, &[0, 1], Some(&node))).await);
+        subprotocols.push(open(subprotocol(name, 0, &[0, 1], Some(&node))).await);
         let header = [b"\x01", name.as_bytes(), b"\x12/phalanx/joining/1"].concat();
         let streams = futures::future::join_all((0..60).map(|_| enter(&peer, &header))).await;
         assert!(streams.iter().all(|(_, answer)| [0, 2].contains(answer)));
@@ -190,20 +191,20 @@ async fn stuck_lanes_refuse_further_streams_and_leave_duties_theirs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lanes_beyond_the_limits_are_refused() {
+async fn subprotocols_beyond_the_limits_are_refused() {
     let node = start(config(0, 2)).await;
     let refusal = async |config| Host::start(config).await.err().expect("it is refused").to_string();
-    let of_peers = |name: &str| lane(name, 0, &[0, 1], Some(&node));
+    let of_peers = |name: &str| subprotocol(name, 0, &[0, 1], Some(&node));
     for name in ["", "Upper", "a b", &"a".repeat(81)] {
         assert!(refusal(of_peers(name)).await.contains("its name"), "{name}");
     }
-    assert!(refusal(lane("a", 1, &[0, 1], Some(&node))).await.contains("node key"));
+    assert!(refusal(subprotocol("a", 1, &[0, 1], Some(&node))).await.contains("node key"));
     let crowd: Vec<u8> = (0..35).collect();
-    assert!(refusal(lane("a", 0, &crowd, Some(&node))).await.contains("too many peers"));
-    let mut lanes = vec![open(lane("0", 0, &crowd[..34], Some(&node))).await];
+    assert!(refusal(subprotocol("a", 0, &crowd, Some(&node))).await.contains("too many peers"));
+    let mut subprotocols = vec![open(subprotocol("0", 0, &crowd[..34], Some(&node))).await];
     assert!(refusal(of_peers("0")).await.contains("open already"));
     for number in 1..32 {
-        lanes.push(open(of_peers(&number.to_string())).await);
+        subprotocols.push(open(of_peers(&number.to_string())).await);
     }
     assert!(refusal(of_peers("32")).await.contains("too many are open"));
     node.host.shutdown().await;
@@ -243,7 +244,7 @@ async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
     let (mut nodes, visitor) = (connected(2).await, key(1).public_key().visitor());
     nodes[0].host.carrier().admit_visitor(net::peer_id(&visitor));
     let [served, mut visiting] = [(0, Some(&nodes[0])), (GUEST, None)].map(|(me, carrier)| {
-        let mut config = lane("line/1", me, &[0, 1, GUEST], carrier);
+        let mut config = subprotocol("line/1", me, &[0, 1, GUEST], carrier);
         config.peers[2].public_key = visitor;
         config
     });
@@ -258,7 +259,7 @@ async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_other_shares_ask_each_other_in_one_lane_although_only_one_can_dial() {
+async fn nodes_with_other_shares_ask_each_other_in_one_subprotocol_although_only_one_can_dial() {
     let open_home = start(config(0, 2)).await;
     let hidden = knowing(config(1, 2), 0, open_home.host.listening());
     let hidden = with_host(hidden, |host| host.listen = Vec::new());
@@ -268,15 +269,17 @@ async fn nodes_with_other_shares_ask_each_other_in_one_lane_although_only_one_ca
 
     let (mut meeting, mut ordinary) = (Vec::new(), Vec::new());
     for (me, node) in (0..).zip(&nodes) {
-        let mut config = lane("line/1", me, &[0, 1], None);
-        config.lane =
-            Some(Lane { name: "line/1".to_owned(), carrier: Some(node.host.carrier().with_meetings()) });
+        let mut config = subprotocol("line/1", me, &[0, 1], None);
+        config.subprotocol = Some(Subprotocol {
+            name: "line/1".to_owned(),
+            carrier: Some(node.host.carrier().with_meetings()),
+        });
         meeting.push(echo(config).await);
-        ordinary.push(echo(lane("changes/1", me, &[0, 1], Some(node))).await);
+        ordinary.push(echo(subprotocol("changes/1", me, &[0, 1], Some(node))).await);
     }
     assert_eq!(answer(&meeting[0], 1).await, [0, b'?']);
     assert_eq!(answer(&meeting[1], 0).await, [1, b'?']);
     assert_eq!(meeting[0].connected(), [PeerIndex(1)].into());
-    assert!(ordinary.iter().all(|lane| lane.connected().is_empty()));
+    assert!(ordinary.iter().all(|subprotocol| subprotocol.connected().is_empty()));
     assert!(nodes.iter().all(|node| node.host.connected().is_empty()));
 }

@@ -1,4 +1,4 @@
-//! Lanes: further hosts on the connections of a running one (docs/protocol/lanes.md).
+//! Subprotocols: further hosts on the connections of a running one (docs/protocol/lanes.md).
 
 use std::collections::BTreeMap;
 
@@ -13,29 +13,29 @@ use crate::streams::{Control, Inbound};
 use crate::survey::Survey;
 use crate::visitors::Visitors;
 
-/// Lanes that are open on one host at once.
-pub(crate) const MAX_LANES: usize = 32;
-/// Peers of these lanes that are not in the cluster.
+/// Subprotocols that are open on one host at once.
+pub(crate) const MAX_SUBPROTOCOLS: usize = 32;
+/// Peers of these subprotocols that are not in the cluster.
 pub(crate) const MAX_GUESTS: usize = 32;
-/// Characters of a lane's name.
+/// Characters of a subprotocol's name.
 const MAX_NAME: usize = 80;
 
 /// Keeps the streams of a host apart from those of other hosts on the same connections.
 #[derive(Clone)]
-pub struct Lane {
+pub struct Subprotocol {
     /// The same at all peers: 1 to 80 characters of `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// The running host whose key and connections are used. The lane's own `listen`, `external`, `relays` and `refused` are
+    /// The running host whose key and connections are used. The subprotocol's own `listen`, `external`, `relays` and `refused` are
     /// then ignored. `None`: the host has connections of its own, as that of a newcomer.
     pub carrier: Option<Carrier>,
 }
 
-impl Lane {
+impl Subprotocol {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/' | b'-');
         match (1..=MAX_NAME).contains(&self.name.len()) && self.name.bytes().all(is_allowed) {
             true => Ok(()),
-            false => Err(Error::Lane("its name must have 1 to 80 characters of a-z, 0-9, / and -")),
+            false => Err(Error::Subprotocol("its name must have 1 to 80 characters of a-z, 0-9, / and -")),
         }
     }
 }
@@ -61,17 +61,17 @@ pub(crate) enum Request {
     Survey(oneshot::Sender<Survey>),
 }
 
-/// A lane, as its carrier knows it.
+/// A subprotocol, as its carrier knows it.
 pub(crate) struct Opening {
     pub(crate) name: String,
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// The other peers, each with its index in the lane and its addresses.
+    /// The other peers, each with its index in the subprotocol and its addresses.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
     /// See [`Carrier::with_meetings`].
     pub(crate) has_meetings: bool,
-    /// Gets the sessions of the connected peers, by their indices in the lane.
+    /// Gets the sessions of the connected peers, by their indices in the subprotocol.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
-    /// Closes the lane.
+    /// Closes the subprotocol.
     pub(crate) shutdown: CancellationToken,
 }
 
@@ -81,12 +81,12 @@ impl Carrier {
         self.listening.clone()
     }
 
-    /// The carrier of a lane in which peers with other key shares count as connected too (docs/protocol/recovery.md).
+    /// The carrier of a subprotocol in which peers with other key shares count as connected too (docs/protocol/recovery.md).
     pub fn with_meetings(self) -> Carrier {
         Carrier { has_meetings: true, ..self }
     }
 
-    /// Lets this identity visit the lanes that are opened with it from now on.
+    /// Lets this identity visit the subprotocols that are opened with it from now on.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }
@@ -115,12 +115,12 @@ impl Carrier {
         self.ask(Request::Survey).await
     }
 
-    /// Opens a lane. The receiver gets the streams that peers open in it.
-    pub(crate) async fn open(&self, lane: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
-        // If the caller gives up, nobody else could close the lane.
-        let guard = lane.shutdown.clone().drop_guard();
-        let opened = self.ask(|reply| Request::Open(lane, reply)).await;
-        let inbound = opened.unwrap_or(Err(Error::Lane("the node's network has stopped")))?;
+    /// Opens a subprotocol. The receiver gets the streams that peers open in it.
+    pub(crate) async fn open(&self, subprotocol: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
+        // If the caller gives up, nobody else could close the subprotocol.
+        let guard = subprotocol.shutdown.clone().drop_guard();
+        let opened = self.ask(|reply| Request::Open(subprotocol, reply)).await;
+        let inbound = opened.unwrap_or(Err(Error::Subprotocol("the node's network has stopped")))?;
         guard.disarm();
         Ok(inbound)
     }

@@ -1,8 +1,8 @@
-//! The streams of lanes (docs/protocol/lanes.md). Each begins with the names of its lane and protocol, and the peer
+//! The streams of subprotocols (docs/protocol/lanes.md). Each begins with the names of its subprotocol and protocol, and the peer
 //! answers with one byte.
 //!
-//! All lanes share one libp2p protocol. With one for each lane and protocol, identify would announce them all, and a few
-//! lanes would make its message larger than peers read.
+//! All subprotocols share one libp2p protocol. With one for each subprotocol and protocol, identify would announce them all, and a few
+//! subprotocols would make its message larger than peers read.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,46 +20,48 @@ use super::{Control, Inbound, OpenError, Slot};
 pub(super) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/lane/1");
 
 const ACCEPTED: u8 = 0;
-/// The lane is not open, or has not this protocol or peer.
+/// The subprotocol is not open, or has not this protocol or peer.
 const UNKNOWN: u8 = 1;
 const BUSY: u8 = 2;
 
-/// Inbound streams of one peer in one lane. A ceremony has up to 32 for validators, and a dozen others.
-const SLOTS_PER_LANE: usize = 48;
-/// Those in all lanes. Together with the streams of duties they stay below the 256 that a QUIC connection carries.
+/// Inbound streams of one peer in one subprotocol. A ceremony has up to 32 for validators, and a dozen others.
+const SLOTS_PER_SUBPROTOCOL: usize = 48;
+/// Those in all subprotocols. Together with the streams of duties they stay below the 256 that a QUIC connection carries.
 const SLOTS_PER_PEER: usize = 104;
-/// Streams of one lane to one peer that wait for its answer.
+/// Streams of one subprotocol to one peer that wait for its answer.
 const OPENING: usize = 16;
 
-/// The open lanes of a host. Clones share them.
+/// The open subprotocols of a host. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Lanes(Arc<Mutex<BTreeMap<String, Entrance>>>);
+pub(crate) struct Subprotocols(Arc<Mutex<BTreeMap<String, Entrance>>>);
 
 struct Entrance {
     protocols: Vec<StreamProtocol>,
-    /// Each peer's slots in this lane, and in all lanes.
+    /// Each peer's slots in this subprotocol, and in all subprotocols.
     slots: BTreeMap<PeerId, (Arc<Semaphore>, Arc<Semaphore>)>,
     inbound: mpsc::Sender<Inbound>,
 }
 
-impl Lanes {
-    /// Lets these peers open streams of these protocols in the lane.
+impl Subprotocols {
+    /// Lets these peers open streams of these protocols in the subprotocol.
     pub(crate) fn open(
         &self,
         name: &str,
         protocols: Vec<StreamProtocol>,
         peers: impl Iterator<Item = PeerId>,
     ) -> mpsc::Receiver<Inbound> {
-        let mut lanes = self.0.lock();
+        let mut subprotocols = self.0.lock();
         let slots = |peer| {
-            let shared = lanes.values().find_map(|lane| Some(Arc::clone(&lane.slots.get(&peer)?.1)));
+            let shared = subprotocols
+                .values()
+                .find_map(|subprotocol| Some(Arc::clone(&subprotocol.slots.get(&peer)?.1)));
             let shared = shared.unwrap_or_else(|| Arc::new(Semaphore::new(SLOTS_PER_PEER)));
-            (peer, (Arc::new(Semaphore::new(SLOTS_PER_LANE)), shared))
+            (peer, (Arc::new(Semaphore::new(SLOTS_PER_SUBPROTOCOL)), shared))
         };
         let slots: BTreeMap<_, _> = peers.map(slots).collect();
         // One entry per slot.
-        let (inbound, receiver) = mpsc::channel(slots.len().max(1) * SLOTS_PER_LANE);
-        lanes.insert(name.to_owned(), Entrance { protocols, slots, inbound });
+        let (inbound, receiver) = mpsc::channel(slots.len().max(1) * SLOTS_PER_SUBPROTOCOL);
+        subprotocols.insert(name.to_owned(), Entrance { protocols, slots, inbound });
         receiver
     }
 
@@ -67,15 +69,15 @@ impl Lanes {
         self.0.lock().remove(name);
     }
 
-    /// Gives a stream to its lane, or refuses it. It never waits for a slot, because streams of duties would then wait
+    /// Gives a stream to its subprotocol, or refuses it. It never waits for a slot, because streams of duties would then wait
     /// behind it.
     pub(super) async fn accept(self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
-        let (lane, protocol) = (read_name(&mut stream).await?, read_name(&mut stream).await?);
-        match self.admit(&peer, &lane, &protocol) {
+        let (subprotocol, protocol) = (read_name(&mut stream).await?, read_name(&mut stream).await?);
+        match self.admit(&peer, &subprotocol, &protocol) {
             Ok((inbound, protocol, slot)) => {
                 stream.write_all(&[ACCEPTED]).await?;
                 stream.flush().await?;
-                // This fails only if the lane has closed in the meantime.
+                // This fails only if the subprotocol has closed in the meantime.
                 let _ = inbound.try_send(Inbound { peer, protocol, stream, slot });
                 Ok(())
             }
@@ -89,22 +91,23 @@ impl Lanes {
     fn admit(
         &self,
         peer: &PeerId,
-        lane: &str,
+        subprotocol: &str,
         protocol: &str,
     ) -> Result<(mpsc::Sender<Inbound>, StreamProtocol, Slot), u8> {
-        let lanes = self.0.lock();
-        let lane = lanes.get(lane).ok_or(UNKNOWN)?;
-        let protocol = lane.protocols.iter().find(|known| known.as_ref() == protocol).ok_or(UNKNOWN)?;
-        let (here, shared) = lane.slots.get(peer).ok_or(UNKNOWN)?;
+        let subprotocols = self.0.lock();
+        let subprotocol = subprotocols.get(subprotocol).ok_or(UNKNOWN)?;
+        let protocol =
+            subprotocol.protocols.iter().find(|known| known.as_ref() == protocol).ok_or(UNKNOWN)?;
+        let (here, shared) = subprotocol.slots.get(peer).ok_or(UNKNOWN)?;
         let take = |slots: &Arc<Semaphore>| -> Result<OwnedSemaphorePermit, u8> {
             Arc::clone(slots).try_acquire_owned().map_err(|_| BUSY)
         };
-        let slot = Slot { _own: take(here)?, _of_all_lanes: Some(take(shared)?) };
-        Ok((lane.inbound.clone(), protocol.clone(), slot))
+        let slot = Slot { _own: take(here)?, _of_all_subprotocols: Some(take(shared)?) };
+        Ok((subprotocol.inbound.clone(), protocol.clone(), slot))
     }
 }
 
-/// Opens the streams of one lane.
+/// Opens the streams of one subprotocol.
 pub(super) struct Opener {
     name: String,
     opening: BTreeMap<PeerId, Semaphore>,
@@ -117,7 +120,7 @@ impl Opener {
         Opener { name: name.to_owned(), opening, deadline }
     }
 
-    /// Opens a stream with the first of the protocols that the peer has in this lane.
+    /// Opens a stream with the first of the protocols that the peer has in this subprotocol.
     pub(super) async fn open(
         &self,
         control: &Control,
@@ -132,7 +135,7 @@ impl Opener {
                 Ok(ACCEPTED) => return Ok((protocol, stream)),
                 Ok(BUSY) => return Err(OpenError::Busy),
                 Ok(_) => {}
-                // An earlier release refuses the protocol of lanes itself.
+                // An earlier release refuses the protocol of subprotocols itself.
                 Err(error) if super::is_refusal(&error) => break,
                 Err(_) => return Err(OpenError::ConnectionClosed),
             }
