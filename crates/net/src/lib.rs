@@ -92,4 +92,4 @@ pub use relay_host::{RelayHost, RelayHostConfig, RelayLimits};
 pub use roster::peer_id;
 pub use route::{Exposure, is_tunnelled};
 pub use subprotocol::{Carrier, Subprotocol};
-pub use survey::{Door, PeerSurvey, Survey, Way};
+pub use survey::{PeerSurvey, RendezvousPoint, Survey, Way};

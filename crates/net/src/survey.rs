@@ -27,12 +27,12 @@ pub struct PeerSurvey {
     /// The ways on which it answers in time.
     pub ways: BTreeSet<Way>,
     /// Where a stranger might reach it, if it relays.
-    pub door: Option<Door>,
+    pub rendezvous_point: Option<RendezvousPoint>,
 }
 
 /// An address at which this node has reached a peer that relays.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct RendezvousPoint {
     /// The address, with the peer's identity.
     pub address: Multiaddr,
     /// Whether the connection needed no hole in a router. Only a dial over TCP from a new port shows that.

@@ -138,15 +138,22 @@ mod tests {
 
     #[test]
     fn a_sole_way_counts_once_it_has_lasted_and_ends_with_a_second_one() {
-        let (mut sole, start, door) = (SoleWays::default(), Instant::now(), Way::Peer(PeerIndex(0)));
+        let (mut sole, start, rendezvous_point) =
+            (SoleWays::default(), Instant::now(), Way::Peer(PeerIndex(0)));
         let mut look = |seconds, ways: &[Way]| {
             let peer = net::PeerSurvey { ways: ways.iter().cloned().collect(), ..Default::default() };
             let survey = Survey { peers: [(PeerIndex(2), peer)].into(), ..Survey::default() };
             sole.look(&survey, start + Duration::from_secs(seconds)).remove(&2)
         };
-        let one = std::slice::from_ref(&door);
-        assert_eq!([look(0, one), look(11, one), look(12, one)], [None, None, Some(door.clone())]);
-        assert_eq!([look(13, &[door.clone(), Way::Relay(String::new())]), look(14, one)], [None, None]);
+        let one = std::slice::from_ref(&rendezvous_point);
+        assert_eq!(
+            [look(0, one), look(11, one), look(12, one)],
+            [None, None, Some(rendezvous_point.clone())]
+        );
+        assert_eq!(
+            [look(13, &[rendezvous_point.clone(), Way::Relay(String::new())]), look(14, one)],
+            [None, None]
+        );
         assert_eq!([look(15, &[Way::Direct]), look(60, &[Way::Direct])], [None, None]);
     }
 }

@@ -7,7 +7,7 @@ use super::driver::Driver;
 use super::links::Link;
 use super::relaying::relay_name;
 use crate::address::{is_loopback, is_public, socket_of};
-use crate::survey::{Door, PeerSurvey, Survey, Way};
+use crate::survey::{PeerSurvey, RendezvousPoint, Survey, Way};
 
 impl Driver {
     pub(super) fn survey(&self) -> Survey {
@@ -30,15 +30,15 @@ impl Driver {
         let timely = self
             .links_of(peer)
             .filter(|link| link.is_identified && !link.is_late(Instant::now(), &self.limits));
-        PeerSurvey { learned, ways: timely.map(way).collect(), door: self.door(peer) }
+        PeerSurvey { learned, ways: timely.map(way).collect(), rendezvous_point: self.rendezvous_point(peer) }
     }
 
-    fn door(&self, peer: PeerIndex) -> Option<Door> {
+    fn rendezvous_point(&self, peer: PeerIndex) -> Option<RendezvousPoint> {
         let link = self
             .links_of(peer)
             .filter(|link| link.relays && link.is_dialled)
             .max_by_key(|link| !link.is_own_port)?;
-        Some(Door {
+        Some(RendezvousPoint {
             address: link.remote.clone().with_p2p(self.members.id(peer)?).ok()?,
             is_open: !link.is_own_port,
             is_public: is_public(&link.remote) || socket_of(&link.remote).is_none(),

@@ -7,11 +7,11 @@
 //!
 //! The newcomer trusts the invitation for the hash of the lock, and checks all else against that lock.
 
-mod doors;
 mod inviter;
 mod newcomer;
 mod pending;
 mod question;
+mod rendezvous;
 
 pub use inviter::Inviter;
 pub use newcomer::{Admission, Newcomer};

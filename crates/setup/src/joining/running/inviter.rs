@@ -16,11 +16,11 @@ use store::clock::unix_now;
 use store::{fees, names};
 use tokio::task::block_in_place;
 
-use super::doors::{Doors, in_subprotocol};
 use super::pending::{self, PendingInvitation};
 use super::question::{
     Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, subprotocol_name, to_json,
 };
+use super::rendezvous::{Rendezvous, in_subprotocol};
 use crate::Error;
 use crate::joining::invitation::OF_RUNNING_CLUSTER;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
@@ -66,15 +66,16 @@ impl Inviter {
 
     async fn watch(&self) -> Result<Infallible, Error> {
         let keys = self.lock.operators().unwrap_or_default().into_iter().map(|operator| operator.public_key);
-        let (doors, questions) =
-            Doors::open(&self.carrier, &self.key, (0..=u8::MAX).map(PeerIndex).zip(keys).collect()).await?;
+        let (rendezvous, questions) =
+            Rendezvous::open(&self.carrier, &self.key, (0..=u8::MAX).map(PeerIndex).zip(keys).collect())
+                .await?;
         tokio::select! {
-            failed = self.watch_file(&doors) => failed,
-            never = doors.serve(questions) => Ok(never),
+            failed = self.watch_file(&rendezvous) => failed,
+            never = rendezvous.serve(questions) => Ok(never),
         }
     }
 
-    async fn watch_file(&self, doors: &Doors) -> Result<Infallible, Error> {
+    async fn watch_file(&self, rendezvous: &Rendezvous) -> Result<Infallible, Error> {
         let open = || {
             block_in_place(|| {
                 StoredBoard::open(&self.data, Arc::clone(&self.lock), self.key.clone(), unix_now())
@@ -83,37 +84,41 @@ impl Inviter {
         let file = pending::path(&open()?);
         loop {
             if file.exists() {
-                self.serve_one(&mut open()?, doors).await?;
+                self.serve_one(&mut open()?, rendezvous).await?;
             }
             tokio::time::sleep(TICK).await;
         }
     }
 
     /// Returns when the invitation has ended, or another one has taken its place.
-    async fn serve_one(&self, stored: &mut StoredBoard, doors: &Doors) -> Result<(), Error> {
+    async fn serve_one(&self, stored: &mut StoredBoard, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
         let is_new = found.line.is_none() && found.obstacle.is_none();
-        let places = if is_new { self.places(&found, doors).await } else { Default::default() };
+        let places = if is_new { self.places(&found, rendezvous).await } else { Default::default() };
         let Some(pending) = block_in_place(|| self.complete(stored, &found, places))? else { return Ok(()) };
         let invitation = pending.line.as_ref().and_then(|line| line.parse::<Invitation>().ok());
         let relays = invitation.map(|invitation| invitation.relays).unwrap_or_default();
         tokio::select! {
             ended = self.answer(stored, &pending) => ended,
-            never = doors.hold_open(&guest, &relays) => match never {},
+            never = rendezvous.hold_open(&guest, &relays) => match never {},
         }
     }
 
     /// The addresses and the relays for a new invitation.
-    async fn places(&self, pending: &PendingInvitation, doors: &Doors) -> (Vec<String>, Vec<RelaySource>) {
+    async fn places(
+        &self,
+        pending: &PendingInvitation,
+        rendezvous: &Rendezvous,
+    ) -> (Vec<String>, Vec<RelaySource>) {
         let survey = self.carrier.survey().await.unwrap_or_default();
         let (public_ip, mapping) = (survey.seen_at.or(pending.public_ip), survey.mapping.clone());
         let connection = Connection { public_ip, mapping, ..self.connection.clone() };
         let addresses = places::of_this_node(&self.key, &connection).addresses;
-        let doors = doors
+        let rendezvous = rendezvous
             .find(&pending.key(&self.key.public_key()).public_key(), &survey, addresses.is_empty())
             .await;
-        (addresses, doors.into_iter().chain(connection.relays).collect())
+        (addresses, rendezvous.into_iter().chain(connection.relays).collect())
     }
 
     async fn answer(&self, stored: &mut StoredBoard, pending: &PendingInvitation) -> Result<(), Error> {

@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// The most nodes that an invitation names. Each makes it longer.
-const MAX_DOORS: usize = 2;
+const MAX_RENDEZVOUS_POINTS: usize = 2;
 
 /// The configuration of a host in a subprotocol of the running node.
 pub(super) fn in_subprotocol(
@@ -58,7 +58,7 @@ pub(super) fn in_subprotocol(
 }
 
 /// A node's part in the subprotocol.
-pub(super) struct Doors {
+pub(super) struct Rendezvous {
     host: Host,
     carrier: Carrier,
     key: NodeKey,
@@ -73,16 +73,16 @@ struct Guest {
     asked: Instant,
 }
 
-impl Doors {
+impl Rendezvous {
     pub(super) async fn open(
         carrier: &Carrier,
         key: &NodeKey,
         operators: Vec<(PeerIndex, NodePublicKey)>,
-    ) -> Result<(Doors, mpsc::Receiver<Question>), Error> {
+    ) -> Result<(Rendezvous, mpsc::Receiver<Question>), Error> {
         let (host, questions) =
             Host::start_with(in_subprotocol(carrier, key, SUBPROTOCOL.to_owned(), operators.clone()), LIMITS)
                 .await?;
-        Ok((Doors { host, carrier: carrier.clone(), key: key.clone(), operators }, questions))
+        Ok((Rendezvous { host, carrier: carrier.clone(), key: key.clone(), operators }, questions))
     }
 
     /// Admits one guest for each peer that asks.
@@ -133,15 +133,20 @@ impl Doors {
         survey: &Survey,
         takes_private: bool,
     ) -> Vec<RelaySource> {
-        let doors = survey.peers.iter().filter_map(|(peer, known)| Some((*peer, known.door.as_ref()?)));
-        let asked = doors
-            .filter(|(_, door)| door.is_public || takes_private)
-            .map(async |(peer, door)| self.ask(peer, guest).await.then_some(door));
-        let mut doors: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        if doors.iter().any(|door| door.is_open) {
-            doors.retain(|door| door.is_open);
+        let rendezvous =
+            survey.peers.iter().filter_map(|(peer, known)| Some((*peer, known.rendezvous_point.as_ref()?)));
+        let asked = rendezvous
+            .filter(|(_, rendezvous_point)| rendezvous_point.is_public || takes_private)
+            .map(async |(peer, rendezvous_point)| self.ask(peer, guest).await.then_some(rendezvous_point));
+        let mut rendezvous: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        if rendezvous.iter().any(|rendezvous_point| rendezvous_point.is_open) {
+            rendezvous.retain(|rendezvous_point| rendezvous_point.is_open);
         }
-        doors.into_iter().take(MAX_DOORS).map(|door| RelaySource::Address(door.address.clone())).collect()
+        rendezvous
+            .into_iter()
+            .take(MAX_RENDEZVOUS_POINTS)
+            .map(|rendezvous_point| RelaySource::Address(rendezvous_point.address.clone()))
+            .collect()
     }
 
     /// Keeps the guest admitted at the nodes among these relays.
