@@ -16,7 +16,7 @@
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
-//! The rules for approvals and actions are in the crate `change`. The files are in `store::changes` and `store::succession`.
+//! The rules for approvals and actions are in the crate `change`. The files are in `store::changes` and `store::lock_rotation`.
 
 pub(crate) mod addresses;
 mod builders;

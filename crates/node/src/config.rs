@@ -163,8 +163,8 @@ impl Config {
     }
 
     /// The files that a change of the cluster replaces.
-    pub fn replaced_paths(&self) -> store::succession::NodePaths {
-        store::succession::NodePaths::new(&self.data, self.validator_keys_dir.as_deref())
+    pub fn replaced_paths(&self) -> store::lock_rotation::NodePaths {
+        store::lock_rotation::NodePaths::new(&self.data, self.validator_keys_dir.as_deref())
     }
 
     /// What is needed to read the lock and the key.

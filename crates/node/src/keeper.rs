@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
 use store::ledger_control::ControlServer;
-use store::succession::{self, FormerShares};
+use store::lock_rotation::{self, FormerShares};
 use store::{backups, cluster_files, ledger_setup, recovery};
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -150,7 +150,7 @@ impl Keeper {
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
                 let member = self.member()?;
-                Ok(succession::leave(&self.config.replaced_paths(), &lock, &member.key.public_key())?)
+                Ok(lock_rotation::leave(&self.config.replaced_paths(), &lock, &member.key.public_key())?)
             })),
             Request::Usage => {
                 let processor =

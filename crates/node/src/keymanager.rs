@@ -12,8 +12,8 @@ use eth::PublicKeyBytes;
 use https::Backoff;
 use setup::keymanager::KeyManager;
 use store::cluster_files::Membership;
+use store::lock_rotation::{LockRotation, own_shares};
 use store::names;
-use store::succession::{Succession, own_shares};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -39,23 +39,26 @@ pub(crate) fn start(config: &Config, membership: &Membership) -> Option<AbortOnD
         manager: config.switch_keymanager.clone()?,
         passphrase: config.validator_keys_passphrase.clone(),
     };
-    let (node, succession) = (membership.key.public_key(), Succession::of(&config.data));
+    let (node, lock_rotation) = (membership.key.public_key(), LockRotation::of(&config.data));
     let (directory, shares) = (config.replaced_paths().keystores, own_shares(&membership.lock, &node));
     Some(AbortOnDropHandle::new(tokio::spawn(async move {
         // A present keystore that the client refuses must not keep the new ones from it.
         tokio::join!(delivery.deliver("present", &directory, &shares), async {
-            let (directory, next) = next_shares(&succession, &node).await;
+            let (directory, next) = next_shares(&lock_rotation, &node).await;
             delivery.deliver("next", &directory, &(&next - &shares)).await;
         });
     })))
 }
 
 /// Waits for a next lock. Returns the directory of its keystores, and this node's shares of it.
-async fn next_shares(succession: &Succession, node: &NodePublicKey) -> (PathBuf, BTreeSet<PublicKeyBytes>) {
+async fn next_shares(
+    lock_rotation: &LockRotation,
+    node: &NodePublicKey,
+) -> (PathBuf, BTreeSet<PublicKeyBytes>) {
     loop {
-        let place = succession.clone();
+        let place = lock_rotation.clone();
         if let Ok(Ok(Some(next))) = tokio::task::spawn_blocking(move || place.next_lock()).await {
-            return (succession.output().join(names::KEYSTORES), own_shares(&next.lock, node));
+            return (lock_rotation.output().join(names::KEYSTORES), own_shares(&next.lock, node));
         }
         sleep(LOOK_PAUSE).await;
     }

@@ -14,7 +14,7 @@ use change::{Board, Body, Id, Kind, Refusal, Statement};
 use cluster::{Lock, NodeKey};
 use eth::{Root, SignatureBytes};
 
-use crate::succession::Succession;
+use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
 
 /// The ending of the file that shows that the operator has approved a suggestion on this machine. The file holds the operator's partial
@@ -49,7 +49,7 @@ impl StoredBoard {
         let ends = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
         board.set_void(&ends);
-        board.set_ceremony(Succession::of(data).suggestion());
+        board.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored = StoredBoard { board, directory, known: BTreeSet::new() };
         stored.refresh(now)?;
         Ok(stored)

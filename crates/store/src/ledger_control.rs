@@ -114,7 +114,7 @@ impl LedgerControl {
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
         if let Some(refusal) =
-            server::refuse_during_own_ceremony(&crate::succession::Succession::of(&self.data), command)
+            server::refuse_during_own_ceremony(&crate::lock_rotation::LockRotation::of(&self.data), command)
         {
             return Ok(refusal);
         }

@@ -45,6 +45,7 @@ pub mod formats;
 pub mod learned_addresses;
 pub mod ledger_control;
 pub mod ledger_setup;
+pub mod lock_rotation;
 pub mod names;
 pub mod parcels;
 pub mod peer_watermarks;
@@ -54,7 +55,6 @@ pub mod recovery;
 pub mod row;
 pub mod selections;
 mod standing;
-pub mod succession;
 
 pub use custody::remedy;
 pub use data_directory::DataDirectory;

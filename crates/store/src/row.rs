@@ -76,7 +76,7 @@ pub enum Switch {
     Brought,
     /// The file is deleted.
     Removed,
-    /// A step of `Succession::switch` may write or replace the file.
+    /// A step of `LockRotation::switch` may write or replace the file.
     Replaced,
 }
 

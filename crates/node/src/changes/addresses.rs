@@ -12,7 +12,7 @@ use dkg::Plan;
 use net::PeerAddress;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
-use store::succession::Succession;
+use store::lock_rotation::LockRotation;
 use store::{cluster_files, directory, names};
 
 use crate::Config;
@@ -89,7 +89,7 @@ pub(crate) fn by_node(config: &Config, lock: &Lock, is_next: bool) -> ByNode {
 }
 
 fn next_path(config: &Config) -> PathBuf {
-    Succession::of(&config.data).directory().join(names::PEER_ADDRESSES)
+    LockRotation::of(&config.data).directory().join(names::PEER_ADDRESSES)
 }
 
 impl Kept {

@@ -54,7 +54,7 @@ struct Running {
 
 impl Ceremony {
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
-        let suggestion = context.succession().suggestion();
+        let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
         let watch =
             suggestion.map(|_| tokio::spawn(watch_deadline(Arc::clone(&context), is_called_off.clone())));
@@ -79,11 +79,11 @@ impl Ceremony {
 
     /// Whether the peers no longer need this node for the ceremony. The ceremony's journal exists until all peers have their keys.
     fn is_over(&self) -> bool {
-        !self.context.succession().journal().exists()
+        !self.context.lock_rotation().journal().exists()
     }
 
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
-        self.context.succession().begin(id, &self.context.lock)?;
+        self.context.lock_rotation().begin(id, &self.context.lock)?;
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
@@ -94,7 +94,7 @@ impl Ceremony {
 
     /// Deletes the files of a failed ceremony, and resets the state.
     pub(super) fn forget(&mut self) -> Result<(), store::Error> {
-        self.context.succession().remove()?;
+        self.context.lock_rotation().remove()?;
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
@@ -102,8 +102,8 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        let succession = self.context.succession();
-        let has_finished_lock = succession.finished_lock().exists();
+        let lock_rotation = self.context.lock_rotation();
+        let has_finished_lock = lock_rotation.finished_lock().exists();
         if let Some(running) = &mut self.running {
             // If the operator has just supplied another operator's copy of the new lock, the task is restarted to use that copy.
             let is_outdated = has_finished_lock && !running.has_finished_lock;
@@ -141,7 +141,7 @@ impl Ceremony {
     }
 
     fn has_new_lock(&self) -> bool {
-        self.context.succession().output().exists()
+        self.context.lock_rotation().output().exists()
     }
 
     /// Handles the result of the ceremony's task. After an error that leaves the ceremony open, schedules another attempt.
@@ -179,7 +179,7 @@ fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
          resume --no-new-shares`, and start them again when all have",
-        context.succession().finished_lock().display()
+        context.lock_rotation().finished_lock().display()
     )
 }
 
@@ -210,7 +210,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
     let mut was_called_off = false;
-    while !context.succession().output().exists() {
+    while !context.lock_rotation().output().exists() {
         let promised = context.ledger.promised_handover().await.ok().flatten();
         let epoch = context.epoch();
         if promised.is_some_and(|handover| epoch.0 + SPARE_EPOCHS >= handover.last_epoch.0) {
@@ -219,7 +219,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
         // The ceremony gets one slot to end after it was called off.
         let was_called_off_earlier = was_called_off;
         was_called_off = call_off.is_cancelled();
-        let is_stuck = was_called_off_earlier && context.succession().journal().exists();
+        let is_stuck = was_called_off_earlier && context.lock_rotation().journal().exists();
         if is_stuck && warned_in != Some(epoch) {
             warned_in = Some(epoch);
             let remedy = missing_lock_advice(&context);
@@ -260,10 +260,10 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
 /// Opens this node's key shares and builds the options of the ceremony for `content`.
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
-    let succession = context.succession();
+    let lock_rotation = context.lock_rotation();
     let paths = config.replaced_paths();
     // These checks apply only to a new ceremony. A ceremony that has begun must be able to resume, even if only to be called off.
-    if !succession.journal().exists() {
+    if !lock_rotation.journal().exists() {
         paths.require_replaceable()?;
         // Newcomers run no doppelganger check, and their signatures would end the check of the other nodes.
         if !content.newcomers(lock).is_empty() && paths.data.standing().wait.is_some() {
@@ -290,7 +290,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let passphrase = passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed =
-            custody::KeyCeremony::needs(&configured, &succession.journal(), &context.key, plan.id());
+            custody::KeyCeremony::needs(&configured, &lock_rotation.journal(), &context.key, plan.id());
         if is_needed { Some(configured) } else { None }
     });
     let mut newcomers = Vec::new();
@@ -299,11 +299,11 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         newcomers.extend(usable.map(|address| PeerAddress { peer: peer.0, address: address.clone() }));
     }
     addresses::prepare(config, lock, &plan, &newcomers)?;
-    let finished_lock = Some(succession.finished_lock()).filter(|path| path.exists());
+    let finished_lock = Some(lock_rotation.finished_lock()).filter(|path| path.exists());
     Ok(Options {
         plan,
-        journal_file: succession.journal(),
-        output_directory: succession.output(),
+        journal_file: lock_rotation.journal(),
+        output_directory: lock_rotation.output(),
         // All nodes start with their new keystores at the same moment, so the keystores must be quick to decrypt.
         protection: custody::Protection::Pbkdf2Together,
         passphrase,

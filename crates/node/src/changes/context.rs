@@ -10,7 +10,7 @@ use qbft::PeerIndex;
 use signer::{KeyTable, ShareSources};
 use store::clock::Clock;
 use store::fees::Registrations;
-use store::succession::Succession;
+use store::lock_rotation::LockRotation;
 use telemetry::status::Status;
 use tokio_util::sync::CancellationToken;
 
@@ -57,8 +57,8 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(super) fn succession(&self) -> Succession {
-        Succession::of(&self.config.data)
+    pub(super) fn lock_rotation(&self) -> LockRotation {
+        LockRotation::of(&self.config.data)
     }
 
     pub(super) fn epoch(&self) -> Epoch {

@@ -10,7 +10,7 @@ use cluster::Lock;
 use parking_lot::Mutex;
 use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
-use store::succession::{NextLock, Succession};
+use store::lock_rotation::{LockRotation, NextLock};
 
 /// A file's modification time and length, which show whether it has changed.
 type Stamp = (SystemTime, u64);
@@ -51,13 +51,13 @@ impl Locks {
 
     /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
     /// verification.
-    pub(super) fn find_next(&self, succession: &Succession) -> Result<(), store::Error> {
+    pub(super) fn find_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
-            && let Some(next) = succession.next_lock()?
+            && let Some(next) = lock_rotation.next_lock()?
         {
             self.set_next(next, None);
         }
-        let stamp = stamp(succession);
+        let stamp = stamp(lock_rotation);
         if let Some((_, next, verified_stamp)) = &mut *self.next.lock() {
             next.is_verified = stamp.is_some() && *verified_stamp == stamp;
         }
@@ -68,11 +68,11 @@ impl Locks {
     /// slow.
     pub(super) fn verify_next(
         &self,
-        succession: &Succession,
+        lock_rotation: &LockRotation,
         config: &MembershipConfig,
     ) -> Result<bool, store::Error> {
-        let stamp = stamp(succession);
-        let Some(next) = succession.verified_next_lock(config)? else { return Ok(false) };
+        let stamp = stamp(lock_rotation);
+        let Some(next) = lock_rotation.verified_next_lock(config)? else { return Ok(false) };
         self.set_next(next, stamp);
         Ok(true)
     }
@@ -84,7 +84,7 @@ impl Locks {
     }
 }
 
-fn stamp(succession: &Succession) -> Option<Stamp> {
-    let file = succession.output().join(store::names::LOCK).metadata().ok()?;
+fn stamp(lock_rotation: &LockRotation) -> Option<Stamp> {
+    let file = lock_rotation.output().join(store::names::LOCK).metadata().ok()?;
     Some((file.modified().ok()?, file.len()))
 }

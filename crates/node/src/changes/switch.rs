@@ -9,7 +9,7 @@ use eth::{Root, Slot, Spec};
 use store::chain_file::ChainFile;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files;
-use store::succession::{self, FirstEpoch, NextLock, Succession};
+use store::lock_rotation::{self, FirstEpoch, LockRotation, NextLock};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Config, Error};
@@ -25,9 +25,9 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 /// the problem. But a switch that has already begun cannot be undone, so then the error is returned.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
-    let succession = Succession::of(&config.data);
-    match succession.verified_next_lock(&config.membership()) {
-        Ok(_) => Ok(succession.switch(&config.replaced_paths(), &key)?),
+    let lock_rotation = LockRotation::of(&config.data);
+    match lock_rotation.verified_next_lock(&config.membership()) {
+        Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.standing().phase == Phase::Switching => Err(error.into()),
         Err(_) => Ok(()),
     }
@@ -35,13 +35,13 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
 
 /// Refuses the start of a node whose operator has left, or makes the switch that was due while the node did not run.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
-    Succession::of(&config.data).clear_leftovers();
+    LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
         FirstAction::Refuse => {
             // The node may have been killed before it archived its key shares, so that step is repeated.
             let lock = cluster_files::load_lock(config.data.lock())?;
             let key = cluster_files::load_key(&config.private_key_file)?;
-            succession::leave(&config.replaced_paths(), &lock, &key.public_key())?;
+            lock_rotation::leave(&config.replaced_paths(), &lock, &key.public_key())?;
             Err(Error::Left)
         }
         FirstAction::Switch => to_next_lock(config),
@@ -54,8 +54,8 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let standing = config.data.standing();
     let has_left =
         standing.has_left_any() && standing.has_left(cluster_files::load_lock(config.data.lock())?.lock_hash);
-    let succession = Succession::of(&config.data);
-    let next = succession.next_lock()?;
+    let lock_rotation = LockRotation::of(&config.data);
+    let next = lock_rotation.next_lock()?;
     let mut now = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
         && standing.phase != Phase::Switching
@@ -63,7 +63,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
         let chain = ChainFile::of(&config.data).known(lock.definition.fork_version)?;
         now = chain.map(|chain| EpochClock::of(&chain.spec).current_epoch());
     }
-    let is_ceremony_over = !succession.journal().exists();
+    let is_ceremony_over = !lock_rotation.journal().exists();
     let pending = next.map(|next| PendingLock { last_epoch: next.last_epoch, is_ceremony_over });
     match start::first_action(has_left, standing.phase, pending, now) {
         // Another process has the ledger open, so a node is running. A switch would replace that node's files.

@@ -4,8 +4,8 @@ use change::parcel::{Generation, Parcel};
 use cluster::{Lock, NodeKey};
 use setup::backup::parcel::Content;
 use signer::ShareSources;
+use store::lock_rotation::LockRotation;
 use store::names;
-use store::succession::Succession;
 
 use super::protection;
 use crate::changes::addresses;
@@ -21,7 +21,7 @@ pub(crate) fn seal(
     recipients: &[String],
 ) -> Result<Parcel, Error> {
     let keystores = if is_next {
-        Succession::of(&config.data).output().join(names::KEYSTORES)
+        LockRotation::of(&config.data).output().join(names::KEYSTORES)
     } else {
         config.replaced_paths().keystores
     };

@@ -35,7 +35,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         Edit::RemoveOperators(edit) => &edit.common,
     };
     start_log(&terminal_log(&common.log))?;
-    store::succession::Succession::of(&common.node.data()).require_none()?;
+    store::lock_rotation::LockRotation::of(&common.node.data()).require_none()?;
     // The node of the new directory would sign without that check. A ceremony that has begun must be able to end. The journal of
     // another ceremony is refused when it is opened, but an empty file would become this one's.
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
@@ -247,7 +247,7 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
 
 /// The handover, as the signing history of the new node contains it.
 fn handover(directory: &Path) -> anyhow::Result<String> {
-    let last = store::succession::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
+    let last = store::lock_rotation::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
     let last = last.context("the new shares begin with an epoch")?;
     let first = last.0 + 1;
     Ok(format!(

@@ -31,7 +31,7 @@ fn protect(
 ) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
         // Refuse while a lock rotation is pending, because the next lock's keystores would keep the old passphrase.
-        store::succession::Succession::of(&place.node.data()).require_none()?;
+        store::lock_rotation::LockRotation::of(&place.node.data()).require_none()?;
     }
     let from = &place.validator_keys_dir;
     let (found, broken) = KeystoreDirectory::read(from, None)?;

@@ -12,8 +12,8 @@ use custody::ledger_page::Detail;
 use eth::{PublicKeyBytes, Root};
 use store::ledger_control::{self, LedgerContents};
 use store::ledger_setup::{self, exists};
+use store::lock_rotation::{LockRotation, own_shares};
 use store::row::{Backup as Fate, Shape};
-use store::succession::{Succession, own_shares};
 use store::{DataDirectory, cluster_files, names};
 use zeroize::Zeroizing;
 
@@ -79,8 +79,8 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         why: why.to_string(),
     })?;
     let operator = usize::from(share.number() - 1);
-    let succession = Succession::of(data);
-    let next = succession.next_lock()?.map(|next| next.lock);
+    let lock_rotation = LockRotation::of(data);
+    let next = lock_rotation.next_lock()?.map(|next| next.lock);
     // Opening the keystores may take minutes, so a refusal comes before that if it can.
     require_settled(sources, &lock, next.is_some(), None)?;
 
@@ -111,7 +111,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     files.add_all(names::KEYSTORES, keystores);
     if let Some(next) = &next {
         let new_shares = &own_shares(next, &key.public_key()) - &shares;
-        let copied = files.copy_next(&succession, &new_shares, passphrase.as_ref());
+        let copied = files.copy_next(&lock_rotation, &new_shares, passphrase.as_ref());
         // If the switch has taken the files away meanwhile, that is the cause to name.
         require_settled(sources, &lock, true, None)?;
         let copied = copied?;
@@ -163,14 +163,15 @@ fn require_settled(
     has_next_lock: bool,
     ledger: Option<&LedgerContents>,
 ) -> Result<(), Error> {
-    let (handover, succession) = (ledger.and_then(|ledger| ledger.handover), Succession::of(&sources.data));
+    let (handover, lock_rotation) =
+        (ledger.and_then(|ledger| ledger.handover), LockRotation::of(&sources.data));
     let standing = sources.data.standing();
     if standing.phase == change::standing::Phase::Switching {
         return Err(Error::Unfit(
             "the node is switching to its next lock. Start it if it does not run, and then run this command again".to_owned(),
         ));
     }
-    if let Some(id) = succession.suggestion().filter(|_| !has_next_lock) {
+    if let Some(id) = lock_rotation.suggestion().filter(|_| !has_next_lock) {
         return Err(Error::Unfit(format!(
             "this node is carrying out suggestion {id}, and has no new key shares yet. Run this command again when `phalanx status` \
              asks for a backup"
@@ -247,11 +248,11 @@ impl Files {
     /// Copies what the switch to the next lock needs, except for its keystores, which it returns.
     fn copy_next(
         &mut self,
-        succession: &Succession,
+        lock_rotation: &LockRotation,
         new_shares: &BTreeSet<PublicKeyBytes>,
         passphrase: Option<&Passphrase>,
     ) -> Result<Keystores, Error> {
-        let (directory, result) = (succession.directory(), succession.output());
+        let (directory, result) = (lock_rotation.directory(), lock_rotation.output());
         for name in BESIDE_RESULT {
             let copy = if name == names::PEER_ADDRESSES { Files::copy_if_there } else { Files::copy };
             copy(self, &format!("{}/{name}", names::NEXT), &directory.join(name))?;

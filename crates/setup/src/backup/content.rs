@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eth::{Epoch, Root};
 use serde::{Deserialize, Serialize};
 use store::row::{Backup as Fate, Shape};
-use store::{names, succession};
+use store::{lock_rotation, names};
 use zeroize::Zeroizing;
 
 /// The latest format that this release writes and reads. One with other files gets the next number.
@@ -16,7 +16,7 @@ const DROPPED: &str = ".dropped";
 
 /// The files of a change that waits for its switch, beside the ceremony's result. The journal is left out: the result replaces it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
-    [names::SUGGESTION, succession::FORMER_LOCK, names::PEER_ADDRESSES];
+    [names::SUGGESTION, lock_rotation::FORMER_LOCK, names::PEER_ADDRESSES];
 
 /// The files of that result which the switch needs, beside the keystores.
 pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
@@ -52,7 +52,7 @@ pub fn named_file(flag: &str) -> String {
 
 /// Where a file of the ceremony's result is in a backup.
 pub(super) fn in_result(name: &str) -> String {
-    format!("{}/{}/{name}", names::NEXT, succession::OUTPUT)
+    format!("{}/{}/{name}", names::NEXT, lock_rotation::OUTPUT)
 }
 
 /// What a backup says about itself.
@@ -144,7 +144,7 @@ pub(super) fn is_known(path: &str) -> bool {
         Some((names::EXITS | names::COMPLETE_EXITS, name)) => is_plain(name, "0x", ".json"),
         Some((names::NAMED_FILES, flag)) => NAMED_FILES.contains(&flag),
         Some((names::NEXT, rest)) => match rest.split_once('/') {
-            Some((succession::OUTPUT, name)) => {
+            Some((lock_rotation::OUTPUT, name)) => {
                 IN_RESULT.contains(&name) || (name.starts_with(names::KEYSTORES) && is_known(name))
             }
             Some((names::EXITS, _)) => is_known(rest),

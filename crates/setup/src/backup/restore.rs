@@ -5,7 +5,7 @@ use std::path::Path;
 use cluster::{GroupKey, Lock, NodeKey, NodePublicKey};
 use custody::{Owner, SqliteStore};
 use slashing::{Handover, Interchange, Ledger, Strategy};
-use store::succession::{self, Succession, own_shares};
+use store::lock_rotation::{self, LockRotation, own_shares};
 use store::{DataDirectory, backups, directory, names};
 
 use super::content::{Backup, LEDGER_HISTORY, in_result};
@@ -47,7 +47,7 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         history.map_or(Ok(()), |history| write_ledger(data.ledger(), backup, &history))?;
         backups::mark_restored(&data)?;
         if next.is_some() {
-            Succession::of(&data).mark_recovered()?;
+            LockRotation::of(&data).mark_recovered()?;
         }
         backups::note_backup(&data, lock.lock_hash, &with_shares)
     })?;
@@ -81,7 +81,7 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     let keystores =
         backup.files.keys().filter(|name| name.starts_with(&directory) && name.ends_with(".json"));
     let is_whole = beside(names::SUGGESTION).is_some()
-        && Lock::parse(beside(succession::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
+        && Lock::parse(beside(lock_rotation::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
         && next.share_index(node).is_ok()
         && keystores.count() >= own_shares(&next, node).difference(&own_shares(lock, node)).count();
     is_whole.then_some(next)

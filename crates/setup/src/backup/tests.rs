@@ -15,7 +15,7 @@ use slashing::{Handover, Ledger, VoteMark, Watermark};
 use store::DataDirectory;
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
-use store::succession::{FormerShares, NodePaths, Succession};
+use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, ledger_setup, names};
 use tempfile::TempDir;
 
@@ -217,8 +217,8 @@ async fn a_keystore_that_its_password_does_not_open_is_refused() {
 #[tokio::test]
 async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
     let node = Node::new(None);
-    let succession = Succession::of(&node.sources.data);
-    succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+    let lock_rotation = LockRotation::of(&node.sources.data);
+    lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
     assert!(refusal(collect(&node.sources).await).contains("is carrying out suggestion"));
 }
 
@@ -226,20 +226,20 @@ async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
 async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_not_take_the_new_ones_for_unused()
  {
     let (node, next) = (Node::new(None), next_cluster());
-    let succession = Succession::of(&node.sources.data);
-    succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
-    write_node(&succession.output(), &next, &HANDOVER.history(node.keys()), None);
-    fs::write(succession.journal(), "journal").expect("written");
+    let lock_rotation = LockRotation::of(&node.sources.data);
+    lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+    write_node(&lock_rotation.output(), &next, &HANDOVER.history(node.keys()), None);
+    fs::write(lock_rotation.journal(), "journal").expect("written");
     let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");
     let (mut backup, new) = (sealed.open(&passphrase()).expect("it opens"), node.place.path().join("new"));
     restore(&backup, &new).expect("restored");
 
     let paths = NodePaths::new(&DataDirectory::at(&new), None);
-    assert!(!Succession::of(&paths.data).journal().exists());
+    assert!(!LockRotation::of(&paths.data).journal().exists());
     // The node ends its wait with the old shares, and switches later.
     backups::remove_restored_marker(&paths.data);
     ledger_setup::remove_doppelganger_marker(&paths.data).expect("removed");
-    Succession::of(&paths.data).switch(&paths, &next.nodes[2].key).expect("it switches");
+    LockRotation::of(&paths.data).switch(&paths, &next.nodes[2].key).expect("it switches");
     assert!(paths.data.standing().waits_after_restore() && !new.join(names::FIRST_EPOCH).exists());
     assert!(backups::has_shares(&paths.data, next.lock.lock_hash));
     let former = FormerShares::all(&paths.data, next.lock.lock_hash).expect("readable");
@@ -250,10 +250,10 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
 
     backup.files.remove(".phalanx.next/node/validator_keys/keystore-1.json").expect("it is there");
     assert!(refusal(restore(&backup, &node.place.path().join("other"))).contains("is damaged"));
-    fs::remove_file(succession.output().join("validator_keys/keystore-insecure-1.json"))
+    fs::remove_file(lock_rotation.output().join("validator_keys/keystore-insecure-1.json"))
         .expect("it was there");
     assert!(refusal(collect(&node.sources).await).contains("lacks 1 new keystore"));
-    fs::write(succession.directory().join("switching"), "").expect("written");
+    fs::write(lock_rotation.directory().join("switching"), "").expect("written");
     assert!(refusal(collect(&node.sources).await).contains("is switching"));
 }
 

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::codec::{self, PageReply, Question, Request};
 use crate::clock::EpochClock;
-use crate::succession::Succession;
+use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, names};
 
 /// Connections that may wait while another one is served.
@@ -45,11 +45,11 @@ impl ControlServer {
         ledger: Custody,
     ) -> io::Result<ControlServer> {
         let listener = listen(&socket_path(data.ledger()))?;
-        let succession = Succession::of(data);
+        let lock_rotation = LockRotation::of(data);
         let serve = async move {
             loop {
                 match listener.accept().await {
-                    Ok((stream, _)) => serve_one(stream, lock_hash, clock, (&ledger, &succession)).await,
+                    Ok((stream, _)) => serve_one(stream, lock_hash, clock, (&ledger, &lock_rotation)).await,
                     Err(error) => {
                         tracing::warn!(topic = "ledger", %error, "ledger control socket: accept failed");
                         tokio::time::sleep(PAUSE).await;
@@ -86,7 +86,7 @@ async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
     clock: EpochClock,
-    (ledger, succession): (&Custody, &Succession),
+    (ledger, lock_rotation): (&Custody, &LockRotation),
 ) {
     let is_this_node =
         stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(std::process::id().cast_signed()));
@@ -103,7 +103,8 @@ async fn serve_one(
             "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
         )),
         Ok(Request { question: Question::Handover(command), .. }) => {
-            let refusal = if is_this_node { None } else { refuse_during_own_ceremony(succession, command) };
+            let refusal =
+                if is_this_node { None } else { refuse_during_own_ceremony(lock_rotation, command) };
             let reply = match refusal {
                 Some(refusal) => refusal,
                 None => ledger.execute(command, clock).await,
@@ -119,11 +120,11 @@ async fn serve_one(
 
 /// Returns a refusal if the node is in a ceremony of its own, unless the command only checks for a promise. The ledger does not record
 /// which ceremony made a promise, so a second ceremony could withdraw the first one's promise or rely on it.
-pub(super) fn refuse_during_own_ceremony(succession: &Succession, command: Command) -> Option<Reply> {
+pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     if command == Command::Unchanged {
         return None;
     }
-    let suggestion = succession.suggestion()?;
+    let suggestion = lock_rotation.suggestion()?;
     Some(Reply::Refused(format!(
         "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"
     )))

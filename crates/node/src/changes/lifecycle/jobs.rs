@@ -120,7 +120,7 @@ fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), F
     let data = &recovery.context.config.data;
     match action {
         Action::VerifyNext => {
-            if !recovery.locks.verify_next(&context.succession(), &context.config.membership())? {
+            if !recovery.locks.verify_next(&context.lock_rotation(), &context.config.membership())? {
                 return Err("its file is missing".into());
             }
             tracing::debug!(topic = "change", "the next cluster lock is verified");

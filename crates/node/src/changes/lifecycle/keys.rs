@@ -60,11 +60,11 @@ pub(super) async fn carry_exits(
         Consent::signed_before(&pending, &context.lock, share, &context.spec)
     });
     let exits = consent.messages();
-    let succession = context.succession();
-    let sources = context.keystores(succession.output().join(names::KEYSTORES));
+    let lock_rotation = context.lock_rotation();
+    let sources = context.keystores(lock_rotation.output().join(names::KEYSTORES));
     let validators: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
     let signer = ShareSigner::open(&sources, next, &validators).await?;
-    let store = succession.exits();
+    let store = lock_rotation.exits();
     let signatures = signer.exits(&consent, &context.spec).await?;
     for ((key, message), signature) in exits.iter().zip(signatures) {
         store.sign_anew(key, SignedVoluntaryExit { message: *message, signature })?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use change::lifecycle::{Disk, Exit, StoredBrake};
 use duty::BrakeRecord;
 use store::exits::ExitStore;
-use store::succession::FormerShares;
+use store::lock_rotation::FormerShares;
 use store::{backups, names, recovery};
 
 use crate::changes::recovery::RecoveryProtocol;
@@ -54,17 +54,17 @@ impl Reading {
     fn now(recovery: &RecoveryProtocol) -> Reading {
         let data = &recovery.context.config.data;
         let lock_hash = recovery.context.lock.lock_hash;
-        let succession = recovery.context.succession();
+        let lock_rotation = recovery.context.lock_rotation();
         // The parcels are listed before the next lock is read. Otherwise a parcel of a lock that appears in between would look outdated.
         let parcels = recovery.parcels.labels();
-        let next_failure = recovery.locks.find_next(&succession).err();
+        let next_failure = recovery.locks.find_next(&lock_rotation).err();
         let next = recovery.locks.next().map(|(_, next)| next);
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
         let uncarried = if has_new_shares {
-            Some(&pending_exits(ExitStore::partial(data)) - &pending_exits(succession.exits()))
+            Some(&pending_exits(ExitStore::partial(data)) - &pending_exits(lock_rotation.exits()))
         } else {
             None
         };
@@ -86,7 +86,7 @@ impl Reading {
                 standing: data.standing(),
                 next,
                 promised: None,
-                is_ceremony_over: !succession.journal().exists(),
+                is_ceremony_over: !lock_rotation.journal().exists(),
                 confirmed_at: backups::shares_confirmed_at(data, lock_hash),
                 has_backup: backups::has_shares(data, lock_hash),
                 former: former.iter().flatten().map(|shares| shares.last_epoch).collect(),

@@ -108,7 +108,7 @@ impl Texts {
         Some(format!(
             "this node does not switch to its next lock, because it could not start with it: {error}. Put another operator's copy of the \
              new cluster-lock.json into {}; the node then goes on by itself",
-            self.recovery.context.succession().output().display()
+            self.recovery.context.lock_rotation().output().display()
         ))
     }
 
@@ -117,7 +117,7 @@ impl Texts {
         let surroundings = Surroundings {
             spec: &context.spec,
             now: context.epoch(),
-            finished_lock: context.succession().finished_lock(),
+            finished_lock: context.lock_rotation().finished_lock(),
             opens_parcels: reading.disk.has_secret,
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
@@ -292,7 +292,7 @@ fn keystore_hint(context: &Context) -> String {
     format!(
         ". Before that, give the validator client or remote signer a copy of the keystores in {}. Leave them there: the node moves \
          them to {}",
-        context.succession().output().join(names::KEYSTORES).display(),
+        context.lock_rotation().output().join(names::KEYSTORES).display(),
         config.replaced_paths().keystores.display()
     )
 }

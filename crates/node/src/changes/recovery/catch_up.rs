@@ -45,7 +45,7 @@ impl CatchUp {
 
     /// Whether the node would accept a newer parcel: it has a recovery secret, and no next lock yet.
     pub(super) fn wants_parcel(&self) -> bool {
-        self.path(names::RECOVERY_SECRET).exists() && !self.context.succession().directory().exists()
+        self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
     fn has_ended(&self) -> bool {
@@ -146,7 +146,7 @@ impl CatchUp {
             passphrase: self.prepare_keystores()?,
         };
         let addresses = addresses::next_file(config, lock, &next.operators()?, content.addresses);
-        self.context.succession().recover(lock, &files, addresses.as_deref())?;
+        self.context.lock_rotation().recover(lock, &files, addresses.as_deref())?;
         tracing::info!(
             topic = "backup",
             "the cluster has changed since the backup, and this node has got its newer key shares from a parcel"

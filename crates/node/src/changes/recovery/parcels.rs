@@ -15,7 +15,7 @@ use eth::Root;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
 use store::parcels::ParcelStore;
-use store::{names, succession};
+use store::{lock_rotation, names};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -107,9 +107,9 @@ impl Parcels {
         let path = if hash == self.locks.present.summary.hash {
             data.lock().to_owned()
         } else if is_next_lock {
-            self.context.succession().output().join(names::LOCK)
+            self.context.lock_rotation().output().join(names::LOCK)
         } else {
-            succession::former_directory(data, hash).join(names::LOCK)
+            lock_rotation::former_directory(data, hash).join(names::LOCK)
         };
         let mut file = File::open(path).ok()?;
         file.seek(SeekFrom::Start(offset)).ok()?;

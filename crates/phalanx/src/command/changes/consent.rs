@@ -19,7 +19,7 @@ use staking::chain_view::ChainView;
 use store::chain_file::ChainFile;
 use store::clock::{EpochClock, unix_now};
 use store::exits::ExitStore;
-use store::succession::NodePaths;
+use store::lock_rotation::NodePaths;
 
 use super::desk::Desk;
 use super::{builders, screen};

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::funding;
 use staking::deposits::ClusterView;
-use store::succession::Succession;
+use store::lock_rotation::LockRotation;
 
 use super::advice::{self, Reader};
 use crate::arguments::DepositCheck;
@@ -19,7 +19,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         .with_context(|| format!("the cluster lock {}", arguments.node.lock_file.display()))?;
     let data = &arguments.node.data_dir;
     advice::remove_remaining(data);
-    let next = Succession::of(&arguments.node.data()).next_lock()?;
+    let next = LockRotation::of(&arguments.node.data()).next_lock()?;
     if next.is_some_and(|next| next.lock.validators.len() > lock.validators.len()) {
         terminal::say(
             "Pay nothing yet: this node has not taken the new validators. `phalanx status` says when it does. Ask again then.",

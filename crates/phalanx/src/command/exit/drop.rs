@@ -13,7 +13,7 @@ use staking::chain_view::ChainView;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::exits::ExitStore;
-use store::succession::Succession;
+use store::lock_rotation::LockRotation;
 use store::{cluster_files, names};
 
 use crate::arguments::{ExitDrop, NodeFiles};
@@ -26,7 +26,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     // In a directory that is no node's, a note would be a false comfort.
     let (lock, data) = (Arc::new(arguments.node.lock()?), arguments.node.data());
     // The copies go first, because a switch may put them in the place of the originals at any moment.
-    let stores = [Succession::of(&data).exits(), ExitStore::partial(&data), ExitStore::complete(&data)];
+    let stores = [LockRotation::of(&data).exits(), ExitStore::partial(&data), ExitStore::complete(&data)];
     stores.iter().try_for_each(ExitStore::require_readable)?;
     let mut board = board(&arguments.node, &lock)?;
     let held = stores.iter().flat_map(ExitStore::by_validator).map(|(key, exit)| (key, exit.message));

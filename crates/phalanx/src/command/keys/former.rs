@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use change::lifecycle::{SharesFacts, SharesState};
 use cluster::Lock;
-use store::succession::{FormerShares, NodePaths, Succession};
+use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, cluster_files, names};
 
 use crate::arguments::{KeysDropFormer, NodeFiles};
@@ -91,7 +91,7 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
     let state = SharesState::judge(&SharesFacts {
         phase: data.standing().phase,
         promised: None,
-        handover: Succession::of(&data).next_lock()?.and_then(|next| next.last_epoch),
+        handover: LockRotation::of(&data).next_lock()?.and_then(|next| next.last_epoch),
         leaves_after: None,
         ends: &store::ends::read(&data, lock, &key)?,
         peers: &BTreeMap::new(),

@@ -10,7 +10,7 @@ use cluster::words::duration;
 use custody::ledger_page::Detail;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
-use store::succession::Succession;
+use store::lock_rotation::LockRotation;
 use store::{backups, cluster_files, names};
 
 use super::{exists, open, read};
@@ -129,22 +129,23 @@ fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
 /// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
 /// the promise, so that no ceremony can go on without it.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
-    let (succession, now) = (Succession::of(&node.data()), unix_now());
-    let Some(id) = succession.suggestion() else { return Ok(false) };
-    if succession.next_lock()?.is_some() {
+    let (lock_rotation, now) = (LockRotation::of(&node.data()), unix_now());
+    let Some(id) = lock_rotation.suggestion() else { return Ok(false) };
+    if lock_rotation.next_lock()?.is_some() {
         bail!(
             "this node has the new lock, so the change is made. Start the node, and send {} to the operators that lack it",
-            succession.output().join(names::LOCK).display()
+            lock_rotation.output().join(names::LOCK).display()
         );
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
     let mut stored = StoredBoard::open(&node.data(), Arc::new(node.lock()?), key, now)?;
     let reports = stored.board.entry(id).map(|entry| (entry.state(now), entry.said(change::Kind::Changed)));
-    if succession.finished_lock().exists() || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
+    if lock_rotation.finished_lock().exists()
+        || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
     {
         bail!(
             "other operators have the new lock: copy it to {}, and start the node",
-            succession.finished_lock().display()
+            lock_rotation.finished_lock().display()
         );
     }
     require_no_end(node)?;
@@ -152,7 +153,7 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     if let Ok(failure) = stored.board.fail(id, now) {
         stored.store(&failure)?;
     }
-    let kept = succession.abandon(id)?;
+    let kept = lock_rotation.abandon(id)?;
     for operator in reports.into_iter().flat_map(|(_, operators)| operators) {
         eprintln!(
             "warning: {} has reported that it has the new lock: ask it",
@@ -162,26 +163,26 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     eprintln!(
         "If the new lock turns up after all, move {} back to {}, and copy the lock to {}",
         kept.display(),
-        succession.directory().display(),
-        succession.finished_lock().display()
+        lock_rotation.directory().display(),
+        lock_rotation.finished_lock().display()
     );
     Ok(true)
 }
 
 /// Whether the node waits after a restore, and has no change to give up: it has begun none, or has its lock and has promised the handover.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
-    let (data, succession) = (node.data(), Succession::of(&node.data()));
+    let (data, lock_rotation) = (node.data(), LockRotation::of(&node.data()));
     if !data.standing().waits_after_restore() {
         return Ok(false);
     }
     let has_promised = exists(data.ledger())? && read(node, Detail::Highest)?.handover.is_some();
-    Ok(if has_promised { succession.next_lock()?.is_some() } else { succession.suggestion().is_none() })
+    Ok(if has_promised { lock_rotation.next_lock()?.is_some() } else { lock_rotation.suggestion().is_none() })
 }
 
 /// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     // The shares of a backup that has the change may still sign until their end.
-    if Succession::of(&node.data()).suggestion().is_none() {
+    if LockRotation::of(&node.data()).suggestion().is_none() {
         require_no_end(node)?;
     }
     backups::confirm_shares(&node.data(), node.lock()?.lock_hash, unix_now())?;

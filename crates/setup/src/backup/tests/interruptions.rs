@@ -14,7 +14,7 @@ use eth::{Epoch, Root};
 use slashing::{Handover, Ledger};
 use store::DataDirectory;
 use store::directory::NodeFiles;
-use store::succession::{NodePaths, Succession};
+use store::lock_rotation::{LockRotation, NodePaths};
 use store::{cluster_files, names};
 
 use super::{HANDOVER, Node, QUICK, SIGNED, next_cluster, passphrase, write_node};
@@ -43,7 +43,7 @@ fn history(next: &NewCluster, slots_per_epoch: u64) -> slashing::Interchange {
 fn make(step: &str, place: &Path, slots_per_epoch: u64) -> Result<(), Failure> {
     let node = place.join("node");
     let paths = NodePaths::new(&DataDirectory::at(&node), None);
-    let succession = Succession::of(&paths.data);
+    let lock_rotation = LockRotation::of(&paths.data);
     match step {
         "restore" if !paths.data.lock().exists() => {
             let backup = Sealed::read(&place.join("backup"))?.open(&passphrase())?;
@@ -55,7 +55,7 @@ fn make(step: &str, place: &Path, slots_per_epoch: u64) -> Result<(), Failure> {
                 restored => restored?,
             };
         }
-        "recover" if !succession.directory().exists() => {
+        "recover" if !lock_rotation.directory().exists() => {
             let next = next_cluster();
             let files = NodeFiles {
                 lock: &next.lock,
@@ -67,12 +67,12 @@ fn make(step: &str, place: &Path, slots_per_epoch: u64) -> Result<(), Failure> {
                 protection: Protection::Insecure,
                 passphrase: None,
             };
-            succession.recover(&cluster_files::load_lock(paths.data.lock())?, &files, Some(b"{}"))?;
+            lock_rotation.recover(&cluster_files::load_lock(paths.data.lock())?, &files, Some(b"{}"))?;
         }
-        "switch" if succession.next_lock()?.is_some() => {
-            succession.switch(&paths, &cluster_files::load_key(&node.join(names::PRIVATE_KEY))?)?
+        "switch" if lock_rotation.next_lock()?.is_some() => {
+            lock_rotation.switch(&paths, &cluster_files::load_key(&node.join(names::PRIVATE_KEY))?)?
         }
-        "switch" => succession.clear_leftovers(),
+        "switch" => lock_rotation.clear_leftovers(),
         _ => {}
     }
     Ok(())
@@ -194,10 +194,10 @@ async fn a_step_that_is_disturbed_at_any_file_operation_and_repeated_ends_like_a
         let restored = sweep("restore", start.path());
         sweep("switch", sweep("recover", restored.path()).path());
 
-        let (succession, next) =
-            (Succession::of(&DataDirectory::at(&restored.path().join("node"))), next_cluster());
-        succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
-        write_node(&succession.output(), &next, &history(&next, slots_per_epoch), None);
+        let (lock_rotation, next) =
+            (LockRotation::of(&DataDirectory::at(&restored.path().join("node"))), next_cluster());
+        lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+        write_node(&lock_rotation.output(), &next, &history(&next, slots_per_epoch), None);
         sweep("switch", restored.path());
     }
 }

@@ -9,7 +9,7 @@ use change::{Content, NewValidators};
 use cluster::{Lock, NewCluster};
 use custody::{Keystore, Passphrase, Protection};
 use eth::{Address, PublicKeyBytes, Root};
-use store::succession::{NodePaths, Succession};
+use store::lock_rotation::{LockRotation, NodePaths};
 use store::{DataDirectory, backups, directory, names};
 
 use super::{HANDOVER, Node, QUICK, next_cluster, passphrase, write_node};
@@ -83,9 +83,9 @@ impl Node {
             Next::NewShares => (next_cluster(), HANDOVER.history(self.keys())),
             Next::MoreValidators => (with_a_fourth_validator(), directory::empty_history()),
         };
-        let succession = Succession::of(&self.sources.data);
-        succession.begin(change::Id(Root([1; 32])), &self.cluster.lock).expect("written");
-        write_node(&succession.output(), &cluster, &history, passphrase);
+        let lock_rotation = LockRotation::of(&self.sources.data);
+        lock_rotation.begin(change::Id(Root([1; 32])), &self.cluster.lock).expect("written");
+        write_node(&lock_rotation.output(), &cluster, &history, passphrase);
         vec![self.cluster.lock.clone(), cluster.lock]
     }
 }
@@ -216,7 +216,7 @@ async fn after_the_switch_only_a_backup_that_was_made_after_the_ceremony_counts(
             }
             backups::note_backup(data, locks[0].lock_hash, &collected.with_shares).expect("written");
             let paths = NodePaths::new(data, Some(&node.keystores()));
-            Succession::of(data).switch(&paths, &node.cluster.nodes[2].key).expect("it switches");
+            LockRotation::of(data).switch(&paths, &node.cluster.nodes[2].key).expect("it switches");
             let held = held(&collected.backup, None, &locks);
             assert_eq!((&noted(data, &locks), &held), (&held, &vec![true, is_repeated]), "{next:?}");
             assert_eq!(backups::due(data, locks[1].lock_hash, None).is_none(), is_repeated, "{next:?}");

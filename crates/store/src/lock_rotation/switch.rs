@@ -11,8 +11,8 @@ use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes};
 
 use super::{
-    FORMER_LOCK, FirstEpoch, NextLock, NodePaths, RECOVERED, SWITCHING, Succession, archive, failed, former,
-    former_directory, keystores_of, make_directory, move_or_copy, own_shares, remove_directory,
+    FORMER_LOCK, FirstEpoch, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, archive, failed,
+    former, former_directory, keystores_of, make_directory, move_or_copy, own_shares, remove_directory,
     rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
@@ -23,7 +23,7 @@ use crate::{Error, backups, cluster_files, ends, ledger_setup, names, recovery};
 
 /// A switch that is under way.
 struct Switching<'a> {
-    succession: &'a Succession,
+    lock_rotation: &'a LockRotation,
     paths: &'a NodePaths,
     former: Lock,
     next: Lock,
@@ -37,7 +37,7 @@ struct Switching<'a> {
     ends: Ends,
 }
 
-impl Succession {
+impl LockRotation {
     /// Replaces the present lock and keystores with the next lock and its keystores. The node must be stopped.
     ///
     /// # Errors
@@ -57,7 +57,7 @@ impl Succession {
             carries_exits: carries_exits(former.definition.threshold, next.definition.threshold),
         };
         let mut switching = Switching {
-            succession: self,
+            lock_rotation: self,
             paths,
             old_shares: own_shares(&former, &key.public_key()),
             new_shares: own_shares(&next, &key.public_key()),
@@ -80,7 +80,9 @@ impl Switching<'_> {
         match operation {
             Operation::PutNextAway => self.put_next_away(),
             Operation::SelectExits { are_carried } => self.select_exits(are_carried),
-            Operation::MarkSwitching => replace_file(&self.succession.directory.join(SWITCHING), &[], 0o644),
+            Operation::MarkSwitching => {
+                replace_file(&self.lock_rotation.directory.join(SWITCHING), &[], 0o644)
+            }
             Operation::ArchiveLock => archive(data, &self.former).map(drop),
             Operation::MarkRestored => {
                 backups::mark_restored(data)?;
@@ -89,7 +91,7 @@ impl Switching<'_> {
             }
             Operation::StoreEnds { reports } => self.store_ends(reports),
             Operation::BringKeystores => {
-                let waiting = self.succession.output().join(names::KEYSTORES);
+                let waiting = self.lock_rotation.output().join(names::KEYSTORES);
                 move_keystores(&waiting, &self.paths.keystores, &(&self.new_shares - &self.old_shares))?;
                 keep_lone_passwords(&waiting, &self.archive)
             }
@@ -103,13 +105,13 @@ impl Switching<'_> {
             Operation::NoteUnused(last) => FirstEpoch::of(data).write(self.next.lock_hash, last),
             Operation::DeclareHistory => {
                 let history =
-                    ledger_setup::read_history(&self.succession.output().join(names::SIGNING_HISTORY))?;
+                    ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
             Operation::CarryNotes => self.carry_notes(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
-                self.succession.remove()?;
+                self.lock_rotation.remove()?;
                 tracing::info!(topic = "change", "this node has switched to the new cluster lock");
                 Ok(())
             }
@@ -117,7 +119,7 @@ impl Switching<'_> {
     }
 
     fn put_next_away(&self) -> Result<(), Error> {
-        let kept = self.succession.abandon(Id(self.next.lock_hash))?;
+        let kept = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
             topic = "change", kept = %kept.display(),
             "the lock of more validators is put away, because its key shares have ended"
@@ -128,13 +130,13 @@ impl Switching<'_> {
     /// Deletes the exits that the new key shares have signed, unless exits are carried over and the operator still has them pending.
     fn select_exits(&self, are_carried: bool) -> Result<(), Error> {
         let pending = ExitStore::partial(&self.paths.data);
-        self.succession.exits().discard(|key, copy| !are_carried || !pending.has(key, copy.epoch))?;
+        self.lock_rotation.exits().discard(|key, copy| !are_carried || !pending.has(key, copy.epoch))?;
         // The directory must exist even if it is empty, because it later replaces the directory with the old shares' exits.
-        make_directory(&self.succession.directory.join(names::EXITS))
+        make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
     fn store_ends(&mut self, reports: bool) -> Result<(), Error> {
-        if reports && let Some(id) = self.succession.suggestion() {
+        if reports && let Some(id) = self.lock_rotation.suggestion() {
             self.ends.report(End { last_epoch: self.last_epoch, id });
         }
         ends::write(&self.paths.data, &self.ends)
@@ -155,11 +157,11 @@ impl Switching<'_> {
     fn replace_signatures(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         remove_directory(&data.path(names::SELECTIONS))?;
-        let signed_again = self.succession.directory.join(names::EXITS);
+        let signed_again = self.lock_rotation.directory.join(names::EXITS);
         let exits = data.path(names::EXITS);
         // If the directory is gone, an earlier attempt has already moved it into place.
         if signed_again.exists() {
-            ExitStore::partial(data).move_notes(&self.succession.exits())?;
+            ExitStore::partial(data).move_notes(&self.lock_rotation.exits())?;
             remove_directory(&exits)?;
             rename_if_there(&signed_again, &exits)?;
         }
@@ -173,7 +175,7 @@ impl Switching<'_> {
         for row in names::TABLE {
             match row.switch {
                 Switch::Brought => {
-                    rename_if_there(&self.succession.directory.join(row.name), &data.path(row.name))?
+                    rename_if_there(&self.lock_rotation.directory.join(row.name), &data.path(row.name))?
                 }
                 Switch::Removed => remove_directory(&data.path(row.name))?,
                 Switch::Stays | Switch::Replaced => {}

@@ -39,10 +39,10 @@ impl Changing {
         let Changing { cluster, next, new_shares, .. } = &changing;
         changing.write(&changing.file(""), &cluster.lock, &cluster.nodes[2].shares, None);
         fs::write(changing.file(names::LEDGER), "old ledger").expect("written");
-        changing.succession().begin(Id(Root([1; 32])), &cluster.lock).expect("written");
+        changing.lock_rotation().begin(Id(Root([1; 32])), &cluster.lock).expect("written");
         let keys: Vec<GroupKey> = next.validators.iter().map(|validator| validator.group_key).collect();
         changing.write(
-            &changing.succession().output(),
+            &changing.lock_rotation().output(),
             next,
             new_shares,
             Some(&handover::initial_history(keys, LAST, 32)),
@@ -78,12 +78,12 @@ impl Changing {
         NodePaths { data: self.data(), keystores: self.file(names::KEYSTORES) }
     }
 
-    fn succession(&self) -> Succession {
-        Succession::of(&self.data())
+    fn lock_rotation(&self) -> LockRotation {
+        LockRotation::of(&self.data())
     }
 
     fn switch(&self) -> Result<(), Error> {
-        self.succession().switch(&self.paths(), &self.cluster.nodes[2].key)
+        self.lock_rotation().switch(&self.paths(), &self.cluster.nodes[2].key)
     }
 
     fn shares(&self) -> BTreeSet<[u8; 48]> {
@@ -103,7 +103,7 @@ impl Changing {
         assert_eq!(last_old_epoch(&self.file(names::SIGNING_HISTORY)).expect("it is declared"), Some(LAST));
         let former = self.file(names::FORMER_LOCKS).join(Id(self.cluster.lock.lock_hash).to_string());
         assert_eq!(fs::read_to_string(former.join(names::LEDGER)).expect("it is kept"), "old ledger");
-        assert!(!self.file(names::LEDGER).exists() && !self.succession().directory().exists());
+        assert!(!self.file(names::LEDGER).exists() && !self.lock_rotation().directory().exists());
         let kept = custody::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
         assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
         assert_eq!(fs::read_to_string(former.join("last-epoch")).expect("it is noted"), "12\n");
@@ -155,7 +155,7 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
         let obstacle = changing.file(&name.replace("ID", &Id(changing.cluster.lock.lock_hash).to_string()));
         if is_directory { fs::create_dir_all(obstacle.join("x")) } else { fs::write(&obstacle, "") }
             .expect("made");
-        assert!(changing.switch().is_err() && changing.succession().is_switching(), "{name}");
+        assert!(changing.switch().is_err() && changing.lock_rotation().is_switching(), "{name}");
         let deletable = FormerShares::all(&changing.data(), changing.cluster.lock.lock_hash);
         assert_eq!(deletable.unwrap_or_default(), [], "{name}");
         assert_eq!(
@@ -213,7 +213,7 @@ fn keystores_in_the_layout_of_a_validator_client_are_not_replaced() {
 fn nothing_is_deleted_while_a_new_keystore_is_missing() {
     let changing = Changing::new();
     let (keystore, away) = (
-        changing.succession().output().join("validator_keys/keystore-insecure-1.json"),
+        changing.lock_rotation().output().join("validator_keys/keystore-insecure-1.json"),
         changing.file("away"),
     );
     fs::rename(&keystore, &away).expect("moved");
@@ -242,7 +242,7 @@ fn a_ledger_behind_a_link_is_not_replaced() {
 #[test]
 fn neither_a_lone_password_nor_an_abandoned_journal_is_deleted() {
     let changing = Changing::new();
-    let keystore = changing.succession().output().join("validator_keys/keystore-insecure-1.json");
+    let keystore = changing.lock_rotation().output().join("validator_keys/keystore-insecure-1.json");
     fs::rename(keystore, changing.file("validator_keys/keystore-7.json")).expect("moved");
     changing.switch().expect("it switches");
     let former = changing.file(names::FORMER_LOCKS).join(Id(changing.cluster.lock.lock_hash).to_string());
@@ -250,12 +250,12 @@ fn neither_a_lone_password_nor_an_abandoned_journal_is_deleted() {
         .expect("it is kept");
     changing.require_switched();
 
-    let succession = changing.succession();
-    succession.begin(Id(Root([2; 32])), &changing.next).expect("written");
-    fs::write(succession.journal(), "journal").expect("written");
-    let kept = succession.abandon(Id(Root([2; 32]))).expect("moved");
+    let lock_rotation = changing.lock_rotation();
+    lock_rotation.begin(Id(Root([2; 32])), &changing.next).expect("written");
+    fs::write(lock_rotation.journal(), "journal").expect("written");
+    let kept = lock_rotation.abandon(Id(Root([2; 32]))).expect("moved");
     assert!(kept.ends_with("former-locks/abandoned-02020202-1") && kept.join(names::CHANGE_JOURNAL).exists());
-    assert_eq!(succession.suggestion(), None);
+    assert_eq!(lock_rotation.suggestion(), None);
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn repeat_switch_with_exits(steps: usize) {
         signature: eth::SignatureBytes([signature; 96]),
     };
     let (pending, copies, complete) =
-        (ExitStore::partial(&data), changing.succession().exits(), ExitStore::complete(&data));
+        (ExitStore::partial(&data), changing.lock_rotation().exits(), ExitStore::complete(&data));
     for (store, exit) in
         [(&pending, exit(5, 1)), (&copies, exit(5, 2)), (&copies, exit(6, 2)), (&complete, exit(7, 3))]
     {
@@ -285,7 +285,7 @@ fn repeat_switch_with_exits(steps: usize) {
         fs::remove_dir_all(changing.file(names::EXITS)).expect("removed");
     }
     if steps > 1 {
-        let signed_again = changing.succession().directory().join(names::EXITS);
+        let signed_again = changing.lock_rotation().directory().join(names::EXITS);
         fs::rename(signed_again, changing.file(names::EXITS)).expect("moved");
     }
     changing.switch().expect("it goes on");
@@ -300,13 +300,13 @@ fn repeat_switch_with_exits(steps: usize) {
 fn a_switch_to_a_lower_threshold_keeps_no_partial_exit_and_every_note_of_a_dropped_one() {
     let mut changing = Changing::new();
     changing.next.definition.threshold -= 1;
-    replace_file(&changing.succession().output().join(names::LOCK), &changing.next.to_json(), 0o644)
+    replace_file(&changing.lock_rotation().output().join(names::LOCK), &changing.next.to_json(), 0o644)
         .expect("written");
     let [signed, dropped, staying] = [0, 1, 2].map(|at| changing.next.validators[at].group_key);
     let message = eth::VoluntaryExit { epoch: Epoch(5), validator_index: eth::ValidatorIndex(8) };
     let pending = ExitStore::partial(&changing.data());
     // Release 0.3.0 has signed its exits again under any threshold.
-    for store in [&pending, &changing.succession().exits()] {
+    for store in [&pending, &changing.lock_rotation().exits()] {
         let signature = eth::SignatureBytes([1; 96]);
         store.write(&signed, eth::SignedVoluntaryExit { message, signature }).expect("written");
     }
@@ -321,7 +321,7 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     let changing = Changing::new();
     let (data, NewCluster { lock, nodes, .. }) = (changing.data(), &changing.cluster);
     fs::write(
-        changing.succession().output().join(names::SIGNING_HISTORY),
+        changing.lock_rotation().output().join(names::SIGNING_HISTORY),
         directory::empty_history().to_json(),
     )
     .expect("written");
@@ -360,7 +360,7 @@ fn a_switch_leaves_alone_what_the_table_says_that_it_does() {
             .and_then(|()| fs::write(mark, "mark"))
             .expect("written");
     }
-    changing.succession().switch(&changing.paths(), &changing.cluster.nodes[2].key).expect("it switches");
+    changing.lock_rotation().switch(&changing.paths(), &changing.cluster.nodes[2].key).expect("it switches");
     for (fate, mark) in marks {
         assert_eq!(
             fs::read(&mark).is_ok_and(|text| text == b"mark"),

@@ -60,7 +60,7 @@ pub struct NextLock {
 
 /// The directory in which a node's next lock waits for the switch.
 #[derive(Clone, Debug)]
-pub struct Succession {
+pub struct LockRotation {
     directory: PathBuf,
 }
 
@@ -119,10 +119,10 @@ impl NodePaths {
     }
 }
 
-impl Succession {
+impl LockRotation {
     /// Returns the directory of the next lock inside this data directory.
-    pub fn of(data: &DataDirectory) -> Succession {
-        Succession { directory: data.path(names::NEXT) }
+    pub fn of(data: &DataDirectory) -> LockRotation {
+        LockRotation { directory: data.path(names::NEXT) }
     }
 
     /// Returns the path of the next lock's directory.
@@ -202,7 +202,7 @@ impl Succession {
         addresses: Option<&[u8]>,
     ) -> Result<(), Error> {
         self.require_none()?;
-        let draft = Succession { directory: self.directory.with_extension("recovering") };
+        let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
         // The lock's hash stands in for a suggestion's ID. No suggestion has that ID, so the node reports no change.
         draft.begin(Id(next.lock.lock_hash), present)?;
