@@ -22,8 +22,8 @@ pub mod exit_record;
 pub mod exits;
 pub mod lifecycle;
 pub mod limits;
+pub mod node_state;
 pub mod parcel;
-pub mod standing;
 pub mod start;
 pub mod switch;
 

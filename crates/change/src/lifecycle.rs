@@ -22,8 +22,8 @@ pub use self::judgements::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, Restored
 use self::judgements::{Comparison, Holder};
 pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
+use crate::node_state::Phase;
 use crate::parcel::recipients_hash;
-use crate::standing::Phase;
 use crate::switch::{self, PASSED_TURNS};
 
 /// How long peers must have reported other key shares before the node tells its operator, in milliseconds.
@@ -115,7 +115,7 @@ impl Lifecycle {
         // A ledger from a backup that predates the ceremony has no last epoch. So the last epoch of a recovered lock is passed on too.
         let mut recovered_end = None;
         if let Some(next) = &facts.disk.next
-            && facts.disk.standing.phase == Phase::RecoveredLock
+            && facts.disk.node_state.phase == Phase::RecoveredLock
         {
             recovered_end = next.last_epoch;
         }
@@ -199,14 +199,14 @@ impl Lifecycle {
 
     /// Determines the state of the key shares, and stops the engine from signing while more than f peers announce unknown shares.
     fn judge_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let handover = match (&facts.disk.next, facts.disk.standing.phase) {
+        let handover = match (&facts.disk.next, facts.disk.node_state.phase) {
             (Some(next), _) => next.last_epoch,
             (None, Phase::Settled | Phase::InCeremony) => None,
             // The markers show that the node has new key shares, but their lock cannot be read. The last epoch has to come from elsewhere.
             (None, _) => facts.ends.last_epoch().or(facts.disk.promised),
         };
         step.findings.shares = SharesState::judge(&SharesFacts {
-            phase: facts.disk.standing.phase,
+            phase: facts.disk.node_state.phase,
             promised: facts.disk.promised,
             handover,
             leaves_after: facts.leaves_after,
@@ -267,10 +267,10 @@ impl Lifecycle {
 
     /// Deletes outdated parcels, and requests a new parcel for each lock whose parcel is missing or has outdated recovery keys.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        let Disk { standing, next, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
+        let Disk { node_state, next, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
         let next = next.as_ref().map(|next| &next.lock);
         // The node has a next lock but cannot read it. The peers' parcels for that lock would look outdated, so nothing is deleted.
-        if next.is_none() && !matches!(standing.phase, Phase::Settled | Phase::InCeremony) {
+        if next.is_none() && !matches!(node_state.phase, Phase::Settled | Phase::InCeremony) {
             return;
         }
         let next_summary = next.map(|next| &next.summary);
@@ -280,7 +280,7 @@ impl Lifecycle {
             step.actions.push(Action::SweepParcels);
         }
         // A recovered lock may lack keystores until the switch, so there is nothing to seal yet.
-        if standing.phase == Phase::RecoveredLock {
+        if node_state.phase == Phase::RecoveredLock {
             return;
         }
         let locks_to_seal = next.into_iter().chain([&self.present]);
@@ -306,9 +306,9 @@ impl Lifecycle {
     fn forget_secret(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
-        let Disk { standing, has_secret, .. } = facts.disk;
+        let Disk { node_state, has_secret, .. } = facts.disk;
         let is_settled =
-            standing.phase == Phase::Settled && !standing.is_restored() && facts.ends.end().is_none();
+            node_state.phase == Phase::Settled && !node_state.is_restored() && facts.ends.end().is_none();
         if *has_secret && is_settled && peers_with_same_lock + 1 >= self.present.threshold {
             step.actions.push(Action::Keys(KeyAction::ForgetSecret));
         }
@@ -346,7 +346,9 @@ impl Lifecycle {
         let is_due = match next.last_epoch {
             Some(last) => self.prepare_handover(next, last, facts, step),
             // A recovered lock that only adds validators needs no turn to restart, because the peers switched to it long ago.
-            None if facts.disk.standing.phase == Phase::RecoveredLock && facts.disk.is_ceremony_over => true,
+            None if facts.disk.node_state.phase == Phase::RecoveredLock && facts.disk.is_ceremony_over => {
+                true
+            }
             None => self.schedule_added_validators(next, facts, step),
         };
         if is_due && next.is_verified {

@@ -8,7 +8,7 @@
 use eth::{Epoch, Spec};
 use qbft::Time;
 
-use crate::standing::{Phase, Standing, UnusedShares, Watch};
+use crate::node_state::{NodeState, Phase, UnusedShares, Watch};
 
 /// What a start does before it reads the key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,12 +99,12 @@ pub struct Precautions {
 
 impl Precautions {
     /// Decides which checks a start runs. A ledger that is known to lack signatures always gets the rollback check.
-    pub fn of(standing: Standing, circumstances: Circumstances) -> Precautions {
+    pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         let is_vouched_for = circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
         Precautions {
-            trusts_ledger: is_vouched_for && standing.can_trust_ledger(),
-            watch: standing.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares),
-            is_restored: standing.is_restored(),
+            trusts_ledger: is_vouched_for && node_state.can_trust_ledger(),
+            watch: node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares),
+            is_restored: node_state.is_restored(),
         }
     }
 }

@@ -6,7 +6,7 @@ use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 
 pub use self::operations::{Operation, Plan};
-pub use crate::standing::UnusedShares;
+pub use crate::node_state::UnusedShares;
 
 /// For how many epochs a node delays its switch to a lock with more validators, while a peer has not finished the ceremony.
 const STAY_EPOCHS: u64 = 10;

@@ -52,7 +52,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
 
 /// Whether the node was restored from a backup of a different lock, and has since caught up to the lock `lock_hash`.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
-    data.standing().is_restored() && note_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false)
+    data.node_state().is_restored() && note_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false)
 }
 
 /// Whether the file `note` lists this lock's hash. Returns `None` if the file cannot be read.

@@ -47,6 +47,7 @@ pub mod ledger_control;
 pub mod ledger_setup;
 pub mod lock_rotation;
 pub mod names;
+mod node_state;
 pub mod parcels;
 pub mod peer_watermarks;
 #[cfg(test)]
@@ -54,7 +55,6 @@ mod read_back;
 pub mod recovery;
 pub mod row;
 pub mod selections;
-mod standing;
 
 pub use custody::remedy;
 pub use data_directory::DataDirectory;

@@ -7,8 +7,8 @@ use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
 
 use crate::end::{Ends, LockSummary, SharesTag};
+use crate::node_state::NodeState;
 use crate::parcel::{Generation, Label, RecoveryKeys};
-use crate::standing::Standing;
 
 /// All inputs of one step of the node lifecycle.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +69,7 @@ pub struct StoredBrake {
 #[derive(Clone, Debug)]
 pub struct Disk {
     /// The node state, as the marker files show it.
-    pub standing: Standing,
+    pub node_state: NodeState,
     /// The lock that waits for the switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
     /// The last epoch that the slashing ledger has promised.

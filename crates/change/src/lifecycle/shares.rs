@@ -7,7 +7,7 @@ use qbft::PeerIndex;
 
 use super::judgements::PeerLock;
 use crate::end::Ends;
-use crate::standing::Phase;
+use crate::node_state::Phase;
 
 /// The operator is warned if a ceremony has no result this many epochs before the promised last epoch. A ceremony promises an epoch
 /// [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds.

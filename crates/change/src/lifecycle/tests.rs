@@ -4,8 +4,8 @@ use cluster::{GroupKey, NodeKey};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version, VoluntaryExit};
 
 use super::*;
+use crate::node_state::{Markers, NodeState};
 use crate::parcel::{Generation, Label, RecoveryKey, RecoveryKeys};
-use crate::standing::{Markers, Standing};
 use crate::{Body, Content, Ends, Evidence, Id, LockSummary, Statement, Suggestion};
 
 const SLOT_NS: i64 = 12_000_000_000;
@@ -52,7 +52,7 @@ impl Node {
                 markers.is_restored,
             ),
             disk: Disk {
-                standing: Standing::of(markers),
+                node_state: NodeState::of(markers),
                 next: None,
                 promised: None,
                 is_ceremony_over: true,

@@ -266,7 +266,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     if !lock_rotation.journal().exists() {
         paths.require_replaceable()?;
         // Newcomers run no doppelganger check, and their signatures would end the check of the other nodes.
-        if !content.newcomers(lock).is_empty() && paths.data.standing().wait.is_some() {
+        if !content.newcomers(lock).is_empty() && paths.data.node_state().wait.is_some() {
             return Err(ceremony_error(
                 &"its doppelganger check still watches whether another client signs with the validators' keys",
             ));

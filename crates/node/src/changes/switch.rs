@@ -1,6 +1,6 @@
 //! The switch to the next lock, between two runs of the node, and the first start with new key shares. `change::start` has the rules.
 
-use change::standing::Phase;
+use change::node_state::Phase;
 use change::start::{self, FirstAction, FirstUse, PendingLock};
 use change::switch::UnusedShares;
 use cluster::utc_time;
@@ -28,7 +28,7 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let lock_rotation = LockRotation::of(&config.data);
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
-        Err(error) if config.data.standing().phase == Phase::Switching => Err(error.into()),
+        Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
         Err(_) => Ok(()),
     }
 }
@@ -51,21 +51,21 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
 
 /// Returns what a start would do first: refuse to run, switch to the next lock, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
-    let standing = config.data.standing();
-    let has_left =
-        standing.has_left_any() && standing.has_left(cluster_files::load_lock(config.data.lock())?.lock_hash);
+    let node_state = config.data.node_state();
+    let has_left = node_state.has_left_any()
+        && node_state.has_left(cluster_files::load_lock(config.data.lock())?.lock_hash);
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;
     let mut now = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
-        && standing.phase != Phase::Switching
+        && node_state.phase != Phase::Switching
     {
         let chain = ChainFile::of(&config.data).known(lock.definition.fork_version)?;
         now = chain.map(|chain| EpochClock::of(&chain.spec).current_epoch());
     }
     let is_ceremony_over = !lock_rotation.journal().exists();
     let pending = next.map(|next| PendingLock { last_epoch: next.last_epoch, is_ceremony_over });
-    match start::first_action(has_left, standing.phase, pending, now) {
+    match start::first_action(has_left, node_state.phase, pending, now) {
         // Another process has the ledger open, so a node is running. A switch would replace that node's files.
         FirstAction::Switch if custody::SqliteStore::is_in_use(config.data.ledger()) => Ok(FirstAction::Run),
         action => Ok(action),
@@ -82,7 +82,7 @@ impl FirstStart {
     /// Returns `Some` only if no process has used the key shares of this lock yet.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
-            shares: config.data.standing().unused_shares(lock_hash)?,
+            shares: config.data.node_state().unused_shares(lock_hash)?,
             note: FirstEpoch::of(&config.data),
         })
     }

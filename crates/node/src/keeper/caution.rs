@@ -1,6 +1,6 @@
 //! Applies the startup checks that `change::start` selects: updates their marker files, and logs the checks.
 
-use change::standing::Watch;
+use change::node_state::Watch;
 use change::start::{Circumstances, Precautions};
 use eth::Spec;
 use store::clock::EpochClock;
@@ -29,7 +29,7 @@ impl Caution {
         is_unused: bool,
     ) -> Result<Caution, Error> {
         let precautions = Precautions::of(
-            config.data.standing(),
+            config.data.node_state(),
             Circumstances {
                 operator_trusts_ledger: config.trusts_ledger,
                 doppelganger_epochs: config.doppelganger_epochs,

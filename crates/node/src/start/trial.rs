@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
-use change::standing::Phase;
+use change::node_state::Phase;
 use change::start::FirstAction;
 use net::peers::ListenError;
 use store::chain_file::ChainFile;
@@ -33,7 +33,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
             "the next start first switches to a new cluster lock, whose files are not examined here"
         );
         // Half of the files may be the new ones already.
-        if config.data.standing().phase == Phase::Switching {
+        if config.data.node_state().phase == Phase::Switching {
             return Ok(Vec::new());
         }
     }

@@ -40,7 +40,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     // another ceremony is refused when it is opened, but an empty file would become this one's.
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
     anyhow::ensure!(
-        is_begun || common.node.data().standing().wait.is_none(),
+        is_begun || common.node.data().node_state().wait.is_none(),
         "this node still watches whether another client signs with the validators' keys. Stop that client for good, let the node run \
          until it attests, and change the cluster then"
     );

@@ -167,7 +167,7 @@ fn the_dappnode_package_restores_only_on_a_volume_without_a_node_and_marks_it_as
     for (home, is_same_node) in [("second", true), ("third", false)] {
         assert_eq!(start(home) == record, is_same_node);
         assert!(
-            store::DataDirectory::at(&at(home).join(".charon")).standing().waits_after_restore(),
+            store::DataDirectory::at(&at(home).join(".charon")).node_state().waits_after_restore(),
             "{home}"
         );
     }

@@ -165,8 +165,8 @@ fn require_settled(
 ) -> Result<(), Error> {
     let (handover, lock_rotation) =
         (ledger.and_then(|ledger| ledger.handover), LockRotation::of(&sources.data));
-    let standing = sources.data.standing();
-    if standing.phase == change::standing::Phase::Switching {
+    let node_state = sources.data.node_state();
+    if node_state.phase == change::node_state::Phase::Switching {
         return Err(Error::Unfit(
             "the node is switching to its next lock. Start it if it does not run, and then run this command again".to_owned(),
         ));
@@ -177,7 +177,7 @@ fn require_settled(
              asks for a backup"
         )));
     }
-    if standing.has_left(lock.lock_hash) {
+    if node_state.has_left(lock.lock_hash) {
         return Err(Error::Unfit("this operator has left the cluster, and needs none".to_owned()));
     }
     if cluster_files::load_lock(sources.data.lock())?.lock_hash != lock.lock_hash {

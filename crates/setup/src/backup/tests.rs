@@ -158,7 +158,7 @@ async fn a_restored_node_has_the_shares_the_history_and_the_promise_of_the_old_o
     let shares = custody::load_directory(&new.join(names::KEYSTORES)).expect("they open");
     assert!(shares.iter().map(|loaded| &loaded.secret).eq(&node.cluster.nodes[2].shares));
     assert!(
-        DataDirectory::at(&new).standing().is_restored()
+        DataDirectory::at(&new).node_state().is_restored()
             && backups::due(&DataDirectory::at(&new), node.cluster.lock.lock_hash, None).is_none()
     );
     assert!(ledger_setup::begin_doppelganger_check(&DataDirectory::at(&new), Epoch(0)).expect("readable"));
@@ -240,7 +240,7 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     backups::remove_restored_marker(&paths.data);
     ledger_setup::remove_doppelganger_marker(&paths.data).expect("removed");
     LockRotation::of(&paths.data).switch(&paths, &next.nodes[2].key).expect("it switches");
-    assert!(paths.data.standing().waits_after_restore() && !new.join(names::FIRST_EPOCH).exists());
+    assert!(paths.data.node_state().waits_after_restore() && !new.join(names::FIRST_EPOCH).exists());
     assert!(backups::has_shares(&paths.data, next.lock.lock_hash));
     let former = FormerShares::all(&paths.data, next.lock.lock_hash).expect("readable");
     for (directory, cluster) in [(&paths.keystores, &next), (&former[0].keystores, &node.cluster)] {

@@ -21,7 +21,7 @@ use crate::{DataDirectory, Error, directory, names};
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
-    if data.standing().wait.is_some() {
+    if data.node_state().wait.is_some() {
         return Ok(true);
     }
     let is_first = !exists(data.ledger())?;
@@ -190,8 +190,8 @@ mod tests {
             let data = DataDirectory::new(place.path().join(names::LOCK), place.path().join("ledger"));
             fs::write(place.path().join(file), history(Some(8)).to_json()).expect("written");
             let begins = begin_doppelganger_check_at_import(&data, Epoch(target), now.map(Epoch));
-            assert_eq!(begins.expect("readable"), data.standing().wait.is_some());
-            data.standing().wait.is_some()
+            assert_eq!(begins.expect("readable"), data.node_state().wait.is_some());
+            data.node_state().wait.is_some()
         };
         assert!(begins(9, Some(9), "other") && begins(9, None, "other"));
         assert!(begins(8, Some(9), "signing-history.json"), "an earlier import lacked some validators");

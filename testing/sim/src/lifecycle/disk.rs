@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use change::exits::Dropped;
 use change::lifecycle::StoredBrake;
+use change::node_state::{Markers, NodeState};
 use change::parcel::{Parcel, RecoveryKeys};
-use change::standing::{Markers, Standing};
 use change::{Ends, Id};
 use eth::{Epoch, Root, ValidatorIndex};
 
@@ -144,8 +144,8 @@ impl Disk {
         self.next.as_ref().is_some_and(|next| next.is_switching)
     }
 
-    pub(super) fn standing(&self) -> Standing {
-        Standing::of(Markers {
+    pub(super) fn node_state(&self) -> NodeState {
+        NodeState::of(Markers {
             left: self.has_left.then(|| hash(self.lock)),
             unused: self.unused.map(|(lock, last)| (hash(lock), last)),
             is_restored: self.is_restored,

@@ -113,7 +113,7 @@ impl World {
             (fake::key(0), VoluntaryExit { epoch: *epoch, validator_index: ValidatorIndex(0) })
         };
         Some(lifecycle::Disk {
-            standing: disk.standing(),
+            node_state: disk.node_state(),
             next: disk.next.as_ref().map(|next| Next {
                 lock: self.locks[next.lock].own.clone(),
                 last_epoch: self.handover(disk),

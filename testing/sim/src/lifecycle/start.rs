@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use change::End;
 use change::lifecycle::{Lifecycle, SharesState};
-use change::standing::Watch;
+use change::node_state::Watch;
 use change::start::{self, Circumstances, FirstAction, FirstUse, PendingLock, Precautions};
 use change::switch::{self, Operation, Plan};
 use duty::BrakeRecord;
@@ -54,19 +54,19 @@ impl World {
 
     fn first_action(&self, at: usize) -> FirstAction {
         let disk = &self.machines[at].disk;
-        let standing = disk.standing();
+        let node_state = disk.node_state();
         let pending = disk
             .next
             .as_ref()
             .map(|next| PendingLock { last_epoch: self.handover(disk), is_ceremony_over: !next.has_journal });
-        start::first_action(standing.has_left(hash(disk.lock)), standing.phase, pending, Some(self.epoch))
+        start::first_action(node_state.has_left(hash(disk.lock)), node_state.phase, pending, Some(self.epoch))
     }
 
     /// `None` while the node waits for its shares to begin.
     fn take_precautions(&mut self, at: usize) -> Option<Precautions> {
         let now = self.begin_of(self.epoch);
         let disk = &mut self.machines[at].disk;
-        let unused = disk.standing().unused_shares(hash(disk.lock));
+        let unused = disk.node_state().unused_shares(hash(disk.lock));
         let mut are_shares_unused = false;
         if let Some(shares) = unused {
             let FirstUse::Begin { trusted_since } = FirstUse::at(shares, now, &self.spec) else {
@@ -83,7 +83,7 @@ impl World {
             has_new_shares: unused.is_some(),
             are_shares_unused,
         };
-        Some(Precautions::of(disk.standing(), circumstances))
+        Some(Precautions::of(disk.node_state(), circumstances))
     }
 
     fn process(&self, at: usize, precautions: Precautions) -> Process {

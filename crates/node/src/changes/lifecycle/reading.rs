@@ -83,7 +83,7 @@ impl Reading {
             brake_failure: brake.as_ref().err().map(ToString::to_string),
             is_ledger_closed: false,
             disk: Disk {
-                standing: data.standing(),
+                node_state: data.node_state(),
                 next,
                 promised: None,
                 is_ceremony_over: !lock_rotation.journal().exists(),

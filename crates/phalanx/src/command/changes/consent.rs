@@ -484,7 +484,7 @@ fn require_able(desk: &Desk<'_>, Approver { node, signing, .. }: &Approver) -> a
     // A restored node's shares may have expired. Without this rule, such nodes could remove the operator whose answer they are waiting for,
     // and then sign with expired shares.
     ensure!(
-        !node.data().standing().waits_after_restore(),
+        !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
     );
     eprintln!("checking this node's key shares of {}", count(desk.lock.validators.len(), "validator"));

@@ -44,7 +44,7 @@ pub(super) struct Desk<'a> {
 impl<'a> Desk<'a> {
     pub(super) fn open(node: &'a NodeFiles) -> anyhow::Result<Desk<'a>> {
         let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
-        ensure!(!node.data().standing().has_left(lock.lock_hash), "this node has left its cluster");
+        ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
         let stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
         Ok(Desk { node, lock, key, stored, runtime: runtime()? })
     }
@@ -213,7 +213,7 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
 
 /// What to tell of a node that has not run with its new key shares yet, such as that of a newcomer.
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
-    let shares = node.data().standing().unused_shares(node.lock().ok()?.lock_hash)?;
+    let shares = node.data().node_state().unused_shares(node.lock().ok()?.lock_hash)?;
     Some(format!(
         "This node's key shares begin with epoch {}, and until then it only waits. Keep it running: its log says the time",
         shares.first_epoch

@@ -104,7 +104,7 @@ fn may_run(fleet: &Fleet, member: &Member) -> anyhow::Result<bool> {
 fn is_still_operator(member: &Member) -> bool {
     let path = member.directory.join(names::LOCK);
     match cluster_files::load_lock(&path) {
-        Ok(lock) => !DataDirectory::at(&member.directory).standing().has_left(lock.lock_hash),
+        Ok(lock) => !DataDirectory::at(&member.directory).node_state().has_left(lock.lock_hash),
         Err(_) => path.exists(),
     }
 }

@@ -89,7 +89,7 @@ impl Node {
         let lock: LockHead = cluster::text::from_json(&json).map_err(|_| {
             Row::failed("Damaged", "Its cluster lock is damaged. Get another operator's copy")
         })?;
-        if DataDirectory::at(&member.directory).standing().has_left(lock.lock_hash) {
+        if DataDirectory::at(&member.directory).node_state().has_left(lock.lock_hash) {
             let remedy = "You have left this cluster. End its membership with `phalanx fleet remove NAME`";
             return Err(Row::new(Level::Poor, "Left", vec![remedy.to_owned()]));
         }
@@ -209,7 +209,7 @@ fn of_trouble(trouble: &Trouble, nicknames: &Nicknames) -> Cause {
 fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cause {
     let title = nicknames.apply(&change.title);
     let is_own = status.node.operator.as_ref() == Some(&change.author);
-    let standing = if change.waits_for_me {
+    let node_state = if change.waits_for_me {
         " waits for you. Run `phalanx fleet approve`".to_owned()
     } else if is_own && change.state.ends_with("collect the files") {
         " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
@@ -221,8 +221,8 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     } else {
         format!(" is {}", nicknames.apply(&change.state))
     };
-    let text = format!("A suggestion to {title}{standing}.");
-    Cause { meaning: format!("{}{standing}", rows::without_counts(&title)), text }
+    let text = format!("A suggestion to {title}{node_state}.");
+    Cause { meaning: format!("{}{node_state}", rows::without_counts(&title)), text }
 }
 
 #[cfg(test)]

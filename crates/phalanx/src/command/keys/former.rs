@@ -27,7 +27,7 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let (data, lock_hash) = (arguments.node.data(), lock.lock_hash);
-    if !data.standing().has_left(lock_hash) {
+    if !data.node_state().has_left(lock_hash) {
         require_no_ended_shares(arguments, &lock)?;
     }
     let former = FormerShares::all(&data, lock_hash)?;
@@ -38,7 +38,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
         ))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let is_member = !data.standing().has_left(lock_hash);
+    let is_member = !data.node_state().has_left(lock_hash);
     if is_member {
         ensure!(
             backups::due(&data, lock_hash, None).is_none(),
@@ -89,7 +89,7 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
     }
     let key = cluster_files::load_key(&arguments.node.private_key_file)?;
     let state = SharesState::judge(&SharesFacts {
-        phase: data.standing().phase,
+        phase: data.node_state().phase,
         promised: None,
         handover: LockRotation::of(&data).next_lock()?.and_then(|next| next.last_epoch),
         leaves_after: None,

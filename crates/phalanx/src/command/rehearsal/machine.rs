@@ -109,7 +109,7 @@ impl Machine {
     /// The node's lock with its suggestions. `None` before it has joined, and after it has left or was lost.
     pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredBoard)> {
         let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
-        if self.data_directory().standing().has_left(lock.lock_hash) {
+        if self.data_directory().node_state().has_left(lock.lock_hash) {
             return None;
         }
         let key = cluster_files::load_key(&self.data().join(names::PRIVATE_KEY)).ok()?;

@@ -172,7 +172,7 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
 /// Whether the node waits after a restore, and has no change to give up: it has begun none, or has its lock and has promised the handover.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let (data, lock_rotation) = (node.data(), LockRotation::of(&node.data()));
-    if !data.standing().waits_after_restore() {
+    if !data.node_state().waits_after_restore() {
         return Ok(false);
     }
     let has_promised = exists(data.ledger())? && read(node, Detail::Highest)?.handover.is_some();

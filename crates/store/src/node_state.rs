@@ -1,16 +1,16 @@
-//! Reads all marker files of a node. Their meaning is defined in `change::standing`.
+//! Reads all marker files of a node. Their meaning is defined in `change::node_state`.
 
-use change::standing::{Markers, Standing};
+use change::node_state::{Markers, NodeState};
 
 use crate::lock_rotation::{FirstEpoch, LockRotation, left_lock};
 use crate::{DataDirectory, names};
 
 impl DataDirectory {
     /// Reads the marker files, and returns the node state that they show.
-    pub fn standing(&self) -> Standing {
+    pub fn node_state(&self) -> NodeState {
         let has = |name| self.path(name).exists();
         let lock_rotation = LockRotation::of(self);
-        Standing::of(Markers {
+        NodeState::of(Markers {
             left: left_lock(self),
             unused: FirstEpoch::of(self).read(),
             is_restored: has(names::RESTORED),

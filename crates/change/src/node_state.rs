@@ -28,7 +28,7 @@ pub struct Markers {
 
 /// The node state that follows from the marker files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct NodeState {
     /// Which signatures the slashing ledger may lack.
     pub history: History,
     /// What the node waits for before it signs. [`Wait::RestoredShares`] exists only with [`History::Restored`], and
@@ -121,9 +121,9 @@ impl UnusedShares {
     }
 }
 
-impl Standing {
+impl NodeState {
     /// Derives the node state from the markers. If markers contradict each other, the more cautious state wins.
-    pub fn of(markers: Markers) -> Standing {
+    pub fn of(markers: Markers) -> NodeState {
         let history = match markers {
             Markers { is_restored: true, .. } => History::Restored,
             Markers { is_after_charon: true, .. } => History::AfterCharon,
@@ -137,7 +137,7 @@ impl Standing {
             Markers { has_begun_change: true, .. } => Phase::InCeremony,
             _ => Phase::Settled,
         };
-        Standing {
+        NodeState {
             history,
             wait: if markers.are_keys_watched { Some(wait) } else { None },
             phase,
@@ -221,29 +221,29 @@ mod tests {
     #[test]
     fn no_marker_cancels_the_caution_that_another_demands() {
         for markers in every_combination() {
-            let standing = Standing::of(markers);
+            let node_state = NodeState::of(markers);
             assert_eq!(
-                standing.can_trust_ledger(),
+                node_state.can_trust_ledger(),
                 !markers.is_restored && !markers.is_after_charon,
                 "{markers:?}"
             );
             assert_eq!(
-                standing.waits_after_restore(),
+                node_state.waits_after_restore(),
                 markers.is_restored && markers.are_keys_watched,
                 "{markers:?}"
             );
             for has_new_shares in [false, true] {
                 assert_eq!(
-                    standing.watch(2, has_new_shares) == Watch::GoesOn,
+                    node_state.watch(2, has_new_shares) == Watch::GoesOn,
                     markers.are_keys_watched,
                     "{markers:?}"
                 );
-                assert_eq!(standing.watch(0, has_new_shares), Watch::Skipped);
+                assert_eq!(node_state.watch(0, has_new_shares), Watch::Skipped);
             }
-            assert_ne!(standing.watch(2, false), Watch::Needless, "{markers:?}");
-            assert_eq!(standing.phase == Phase::Switching, markers.is_switching, "{markers:?}");
+            assert_ne!(node_state.watch(2, false), Watch::Needless, "{markers:?}");
+            assert_eq!(node_state.phase == Phase::Switching, markers.is_switching, "{markers:?}");
             assert_eq!(
-                standing.phase == Phase::RecoveredLock,
+                node_state.phase == Phase::RecoveredLock,
                 markers.is_recovered && !markers.is_switching,
                 "{markers:?}"
             );
@@ -253,9 +253,9 @@ mod tests {
     #[test]
     fn the_markers_of_another_lock_say_nothing_of_this_one() {
         for markers in every_combination() {
-            let standing = Standing::of(markers);
-            assert_eq!(standing.has_left(OURS), markers.left == Some(OURS));
-            let first_epoch = standing.unused_shares(OURS).map(|shares| shares.first_epoch);
+            let node_state = NodeState::of(markers);
+            assert_eq!(node_state.has_left(OURS), markers.left == Some(OURS));
+            let first_epoch = node_state.unused_shares(OURS).map(|shares| shares.first_epoch);
             assert_eq!(first_epoch, (markers.unused == Some((OURS, Epoch(9)))).then_some(Epoch(10)));
         }
     }
