@@ -11,7 +11,6 @@
 //!
 //! **Never here:** a connection to a peer or a beacon node.
 
-pub(crate) mod caution;
 pub(crate) mod child;
 mod files;
 pub(crate) mod keystores;
@@ -20,6 +19,7 @@ pub(crate) mod openness;
 pub(crate) mod parcel;
 pub(crate) mod protection;
 pub(crate) mod request;
+pub(crate) mod startup_checks;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -39,10 +39,10 @@ use tokio::sync::watch;
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
-use self::caution::Caution;
 use self::keystores::Keystores;
 use self::link::Link;
 use self::request::{Answer, Decryption, Ended, Request};
+use self::startup_checks::StartupChecks;
 use crate::error::Failure;
 use crate::{Config, Error};
 
@@ -127,7 +127,7 @@ impl Keeper {
                 Ok(Answer::Done)
             }
             Request::Open { chain, has_new_shares, is_unused } => {
-                self.open(&chain, has_new_shares, is_unused).await.map(Answer::Caution)
+                self.open(&chain, has_new_shares, is_unused).await.map(Answer::StartupChecks)
             }
             Request::Shares(known) => {
                 let mut decryption = self.decryption.subscribe();
@@ -209,7 +209,7 @@ impl Keeper {
     }
 
     /// Opens the ledger, and begins to decrypt the keystores.
-    async fn open(&self, chain: &str, has_new_shares: bool, is_unused: bool) -> Result<Caution, Error> {
+    async fn open(&self, chain: &str, has_new_shares: bool, is_unused: bool) -> Result<StartupChecks, Error> {
         let member = self.member()?;
         let data = &self.config.data;
         let chain = self.check_chain(chain)?;
@@ -217,7 +217,7 @@ impl Keeper {
             self.ready.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
         let spec = Arc::new(chain.spec.clone());
         let clock = EpochClock::of(&chain.spec);
-        let caution = Caution::take(&self.config, &spec, has_new_shares, is_unused)?;
+        let startup_checks = StartupChecks::take(&self.config, &spec, has_new_shares, is_unused)?;
         let owner = ledger_setup::owner(&lock, spec.genesis.genesis_validators_root);
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
@@ -245,7 +245,7 @@ impl Keeper {
             self.decrypt_in_background(keystores);
         }
         self.opened.get_or_init(|| (custody, clock));
-        Ok(caution)
+        Ok(startup_checks)
     }
 
     /// Decrypts the keystores on a new thread, which publishes its progress in `self.decryption`.

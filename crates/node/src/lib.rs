@@ -22,6 +22,7 @@
     reason = "an I/O crate uses the clock and threads"
 )]
 
+mod address_discovery;
 mod backend;
 mod chain;
 mod chain_watch;
@@ -49,7 +50,6 @@ mod start;
 #[cfg(test)]
 mod testing;
 mod upstream;
-mod whereabouts;
 
 pub use self::earnings::rebuild::{HISTORY_ROWS, write_history_rows};
 pub use beacon::server::TlsFiles;

@@ -1,7 +1,7 @@
 //! Tells the operator of trouble, through ntfy, Telegram, Discord, Slack or a webhook (docs/operate/alerts.md).
 //!
 //! ```text
-//!   Status ──► verdict ──► situation ──► teller ──► an outbox for each receiver ──► its service
+//!   Status ──► verdict ──► situation ──► alert scheduler ──► an outbox for each receiver ──► its service
 //!               once a second              └──► alerts.json, once a message has arrived
 //! ```
 //!
@@ -14,8 +14,8 @@ mod message;
 mod receiver;
 #[cfg(test)]
 mod recurring_tests;
+mod scheduler;
 mod situation;
-mod teller;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -33,8 +33,8 @@ use url::Url;
 use self::delivery::Outbox;
 use self::message::{Alert, Message, State};
 pub use self::receiver::{Receiver, shown_webhook};
+use self::scheduler::{AlertScheduler, Memory};
 use self::situation::{Situation, Sources};
-use self::teller::{Memory, Teller};
 use crate::monitor::Monitor;
 use crate::verdict::{Facts, Level};
 
@@ -123,7 +123,7 @@ impl Alerts {
         stored: watch::Sender<Option<Memory>>,
     ) {
         let (began, began_s) = (Instant::now(), store::clock::unix_now());
-        let (mut teller, mut sent) = (Teller::new(stored.borrow().clone(), began_s), 0);
+        let (mut scheduler, mut sent) = (AlertScheduler::new(stored.borrow().clone(), began_s), 0);
         let mut blind_until = Slot(0);
         loop {
             sleep(BETWEEN_STEPS).await;
@@ -132,16 +132,17 @@ impl Alerts {
             let message = self.with_situation(blind_until, |situation| {
                 blind_until = situation.blind_until;
                 self.0.is_working.store(situation.is_working, Ordering::Relaxed);
-                teller.step(now, situation)
+                scheduler.step(now, situation)
             });
             if let Some(message) = message {
                 sent += 1;
                 outboxes.iter().for_each(|outbox| outbox.put(message.clone(), sent));
             }
             // What no receiver has got is not stored, so it is told again after a restart.
-            if delivered.load(Ordering::Relaxed) == sent && stored.borrow().as_ref() != Some(teller.memory())
+            if delivered.load(Ordering::Relaxed) == sent
+                && stored.borrow().as_ref() != Some(scheduler.memory())
             {
-                stored.send_replace(Some(teller.memory().clone()));
+                stored.send_replace(Some(scheduler.memory().clone()));
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::{GroupKey, Lock, NodeKey};
 use serde::{Deserialize, Serialize};
 
-use super::caution::Caution;
+use super::startup_checks::StartupChecks;
 use crate::RestartReason;
 use crate::error::Failure;
 
@@ -58,7 +58,7 @@ pub(crate) enum Answer {
     Done,
     /// `None` if the ledger is closed.
     Custody(Option<custody::request::Answer>),
-    Caution(Caution),
+    StartupChecks(StartupChecks),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The JSON of a parcel.
     Parcel(String),

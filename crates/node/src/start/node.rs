@@ -85,7 +85,7 @@ impl Node {
             has_new_shares,
             is_unused: unused_since.is_some(),
         };
-        let Answer::Caution(caution) = keeper.ask(opening).await? else {
+        let Answer::StartupChecks(startup_checks) = keeper.ask(opening).await? else {
             return Err(Failure::new("the keeper has not opened the ledger").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));
@@ -132,9 +132,9 @@ impl Node {
 
         let watermark_file = WatermarkFile::of(&config.data, membership.lock.lock_hash);
         let began = unused_since.unwrap_or_else(|| clock.now());
-        let engine = Engine::new(settings::engine(config, membership, spec, caution), began)
-            .restored(caution.is_restored);
-        status.update(|state| state.is_restored = caution.is_restored);
+        let engine = Engine::new(settings::engine(config, membership, spec, startup_checks), began)
+            .restored(startup_checks.is_restored);
+        status.update(|state| state.is_restored = startup_checks.is_restored);
         status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default().into());
@@ -159,7 +159,7 @@ impl Node {
             new_shares_begin: first_slot,
             peer_watermarks,
             brake,
-            recorder: Recorder::start(settings::recorder(config, membership, spec, caution, began)?),
+            recorder: Recorder::start(settings::recorder(config, membership, spec, startup_checks, began)?),
             keys: membership.key_table(),
             metrics: parts.metrics.clone(),
             status: Arc::clone(status),
@@ -187,7 +187,7 @@ impl Node {
             fee_news,
             brake: brake_records,
             heard,
-            is_restored: caution.is_restored,
+            is_restored: startup_checks.is_restored,
             open,
         };
         parts.follow_lifecycle(&mut tasks, &chain, lifecycle, runtime.input_sender());

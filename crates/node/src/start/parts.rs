@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::settings;
 use super::tasks::Tasks;
+use crate::address_discovery::AddressDiscovery;
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::chain::pace::Turn;
 use crate::chain::{ChainClient, ChainConfig};
@@ -37,7 +38,6 @@ use crate::keeper::link::Link;
 use crate::keeper::openness::Open;
 use crate::restart::RestartRequest;
 use crate::signing::{OwnShares, OwnSigning};
-use crate::whereabouts::Whereabouts;
 use crate::{Config, Error, changes, upstream};
 
 /// What all subjects share.
@@ -199,7 +199,7 @@ impl Parts<'_> {
         let Lifecycle { peers, ends, registrations, fee_news, brake, heard, is_restored, open } = lifecycle;
         // No epoch may count as quiet before the first step of the lifecycle has judged the restored shares.
         chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
-        let whereabouts = Whereabouts {
+        let address_discovery = AddressDiscovery {
             host: host.clone(),
             me,
             peers: peers.clone(),
@@ -233,6 +233,6 @@ impl Parts<'_> {
             shutdown: self.shutdown.clone(),
         };
         changes::tasks(changes, brake, engine).into_iter().for_each(|(name, task)| tasks.spawn(name, task));
-        tasks.spawn("the task that keeps the peers' addresses", whereabouts.keep());
+        tasks.spawn("the task that keeps the peers' addresses", address_discovery.keep());
     }
 }

@@ -16,7 +16,7 @@ use telemetry::metrics::{Identity, Metrics};
 use telemetry::status::Readiness;
 
 use crate::chain::Builders;
-use crate::keeper::caution::Caution;
+use crate::keeper::startup_checks::StartupChecks;
 use crate::process::OpenFiles;
 use crate::{Config, Error};
 
@@ -194,7 +194,7 @@ pub(super) fn recorder(
     config: &Config,
     membership: &Membership,
     spec: &Arc<Spec>,
-    caution: Caution,
+    startup_checks: StartupChecks,
     began: Time,
 ) -> Result<recording::RecorderConfig, Error> {
     Ok(recording::RecorderConfig {
@@ -204,9 +204,9 @@ pub(super) fn recorder(
         me: membership.me,
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
-        trusts_ledger: caution.trusts_ledger,
-        doppelganger_epochs: caution.doppelganger_epochs,
-        is_restored: caution.is_restored,
+        trusts_ledger: startup_checks.trusts_ledger,
+        doppelganger_epochs: startup_checks.doppelganger_epochs,
+        is_restored: startup_checks.is_restored,
         rules: rules(config),
         beacon_nodes: config.beacon_rules(),
         began,
@@ -220,7 +220,7 @@ pub(super) fn engine(
     config: &Config,
     membership: &Membership,
     spec: &Spec,
-    caution: Caution,
+    startup_checks: StartupChecks,
 ) -> duty::Config {
     duty::Config {
         spec: spec.clone(),
@@ -234,8 +234,8 @@ pub(super) fn engine(
         rules: rules(config),
         beacon_nodes: config.beacon_rules(),
         nonce: nonce(),
-        trusts_ledger: caution.trusts_ledger,
-        doppelganger_epochs: caution.doppelganger_epochs,
+        trusts_ledger: startup_checks.trusts_ledger,
+        doppelganger_epochs: startup_checks.doppelganger_epochs,
     }
 }
 

@@ -9,12 +9,12 @@
 mod answer;
 mod builders;
 mod consent;
-mod desk;
 mod exit_directory;
 pub(super) mod exit_files;
 mod invite;
 mod list;
 pub(super) mod nicknames;
+mod pending_changes;
 mod screen;
 mod suggest;
 
@@ -22,9 +22,9 @@ pub(super) use answer::waiting;
 pub(crate) use answer::{approve, decline, retract};
 pub(super) use consent::summary::{Consequence, Summary};
 pub(super) use consent::{Proposal, SAFE_DIGITS, show, warn_if_short};
-pub(super) use desk::{before_first_epoch, prefix};
 pub(super) use invite::Invited;
 pub(crate) use list::list;
+pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
 pub(super) use suggest::draft;
 
@@ -43,8 +43,8 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
         | Suggest::Validators { common, .. }
         | Suggest::NewShares(common)
         | Suggest::RemoveOperator { common, .. } => {
-            let Proposal { mut desk, entry, new, checked } = draft(arguments)?;
-            checked.approve(&mut desk, (&entry, new), Given { yes: common.yes, number: None })
+            let Proposal { mut pending_changes, entry, new, checked } = draft(arguments)?;
+            checked.approve(&mut pending_changes, (&entry, new), Given { yes: common.yes, number: None })
         }
     }?;
     Ok(std::process::ExitCode::SUCCESS)

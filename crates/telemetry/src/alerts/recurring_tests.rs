@@ -86,7 +86,7 @@ async fn stores(action: &str) {
             std::fs::remove_file(&file).expect("it was stored");
             std::fs::create_dir(&file).expect("a directory takes its place");
         }
-        let latest = Teller::new(None, 1_000 + attempt as u64).memory().clone();
+        let latest = AlertScheduler::new(None, 1_000 + attempt as u64).memory().clone();
         memory.send_replace(Some(latest.clone()));
         assert_comes(action, attempt, until(has_measured)).await;
         if outcome == Outcome::Failure {

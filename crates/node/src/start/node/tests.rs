@@ -8,7 +8,7 @@ use store::cluster_files::Membership;
 
 use super::*;
 use crate::fixtures::cluster;
-use crate::keeper::caution::Caution;
+use crate::keeper::startup_checks::StartupChecks;
 use crate::testing::config;
 
 /// Starts a node whose beacon node never answers, does this to it, and runs it to its end.
@@ -177,7 +177,7 @@ fn the_engine_and_the_client_have_the_beacon_nodes_in_the_same_order() {
         &config,
         &membership,
         &crate::chain::tests::local_spec(Fork::Fulu),
-        Caution::default(),
+        StartupChecks::default(),
     );
     let roles = vec![Role::Main, Role::Fallback, Role::Spare];
     assert_eq!(engine.beacon_nodes, BeaconRules { roles, quorum: Some(2), two_clients: true });
@@ -196,7 +196,7 @@ fn the_engine_learns_that_the_client_needs_full_blocks() {
             &config,
             &membership,
             &crate::chain::tests::local_spec(Fork::Fulu),
-            Caution::default(),
+            StartupChecks::default(),
         );
         assert_eq!(
             (engine.rules.needs_full_blocks, engine.rules.protocol),

@@ -9,37 +9,44 @@ use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
 use super::consent::{self, Checked, Given, Proposal};
-use super::desk::Desk;
+use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::{Approve, Approver, Decline};
 use crate::terminal;
 
 /// Shows a suggestion, asks, and approves it.
 pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow::Result<ExitCode> {
-    let mut desk = Desk::open(&approver.node)?;
-    let none = match PendingInvitation::unused(&desk.stored) {
+    let mut pending_changes = PendingChanges::open(&approver.node)?;
+    let none = match PendingInvitation::unused(&pending_changes.stored) {
         Some(_) => "the newcomer has not used its invitation yet, and no other suggestion waits for you",
         None => "no suggestion waits for you",
     };
-    let entry = desk.choose(chosen, |board, entry| board.waits_for_me(entry, unix_now()), none)?;
-    let (now, me) = (unix_now(), desk.board().me());
+    let entry = pending_changes.choose(chosen, |board, entry| board.waits_for_me(entry, unix_now()), none)?;
+    let (now, me) = (unix_now(), pending_changes.board().me());
     require_open(&entry)?;
     if entry.has_consent() && entry.approved().contains(&me) {
         terminal::say(&format!(
             "You have approved {} already. {}",
             entry.id,
-            consent::what_follows(&desk, &entry)
+            consent::what_follows(&pending_changes, &entry)
         ))?;
-        desk.warn_unless_running();
+        pending_changes.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
     }
     if chosen.yes {
         chosen.id.iter().for_each(|digits| consent::warn_if_short(digits));
     }
-    desk.require_current_lock_for(entry.content())?;
-    desk.board().check_approval(entry.id, now).with_context(|| format!("cannot approve {}", entry.id))?;
-    let checked = Checked::of(&desk, approver, entry.content())?;
-    checked.approve(&mut desk, (&entry, None), Given { yes: chosen.yes, number: number.as_deref() })?;
+    pending_changes.require_current_lock_for(entry.content())?;
+    pending_changes
+        .board()
+        .check_approval(entry.id, now)
+        .with_context(|| format!("cannot approve {}", entry.id))?;
+    let checked = Checked::of(&pending_changes, approver, entry.content())?;
+    checked.approve(
+        &mut pending_changes,
+        (&entry, None),
+        Given { yes: chosen.yes, number: number.as_deref() },
+    )?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -48,19 +55,22 @@ pub(in crate::command) fn waiting<'a>(
     approver: &'a Approver,
     is_meant: &mut dyn FnMut(&Entry) -> bool,
 ) -> anyhow::Result<Vec<Proposal<'a>>> {
-    let all = Desk::open(&approver.node)?;
+    let all = PendingChanges::open(&approver.node)?;
     let entries = all
         .board()
         .entries()
         .into_iter()
         .filter(|entry| is_meant(entry) && all.board().waits_for_me(entry, unix_now()));
     let check = |entry: &Entry| {
-        let (desk, id) = (Desk::open(&approver.node)?, entry.id);
-        desk.require_current_lock_for(entry.content())?;
-        desk.board().check_approval(id, unix_now()).with_context(|| format!("cannot approve {id}"))?;
+        let (pending_changes, id) = (PendingChanges::open(&approver.node)?, entry.id);
+        pending_changes.require_current_lock_for(entry.content())?;
+        pending_changes
+            .board()
+            .check_approval(id, unix_now())
+            .with_context(|| format!("cannot approve {id}"))?;
         Ok(Proposal {
-            checked: Checked::of(&desk, approver, entry.content())?,
-            desk,
+            checked: Checked::of(&pending_changes, approver, entry.content())?,
+            pending_changes,
             entry: entry.clone(),
             new: None,
         })
@@ -70,45 +80,45 @@ pub(in crate::command) fn waiting<'a>(
 
 /// Declines a suggestion, also one that this operator has approved.
 pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
-    let mut desk = Desk::open(&arguments.node)?;
+    let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let fits = |board: &Board, entry: &Entry| {
         let me = board.me();
         screen::is_open(entry) && entry.needed.operators.contains(&me) && !entry.against().contains(&me)
     };
-    let entry = desk.choose(&arguments.chosen, fits, "no suggestion waits for you")?;
-    say_no(&mut desk, &entry, arguments.chosen.yes)
+    let entry = pending_changes.choose(&arguments.chosen, fits, "no suggestion waits for you")?;
+    say_no(&mut pending_changes, &entry, arguments.chosen.yes)
 }
 
 /// Withdraws this operator's own suggestion, or its invitation.
 pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
-    let (mut desk, chosen) = (Desk::open(&arguments.node)?, &arguments.chosen);
+    let (mut pending_changes, chosen) = (PendingChanges::open(&arguments.node)?, &arguments.chosen);
     let fits = |board: &Board, entry: &Entry| screen::is_open(entry) && entry.author == board.me();
-    let has_only_invitation = PendingInvitation::unused(&desk.stored).is_some()
-        && !desk.board().entries().iter().any(|entry| fits(desk.board(), entry));
+    let has_only_invitation = PendingInvitation::unused(&pending_changes.stored).is_some()
+        && !pending_changes.board().entries().iter().any(|entry| fits(pending_changes.board(), entry));
     if chosen.id.as_deref().map_or(has_only_invitation, |id| id == "invitation") {
-        let _claim = desk.claim()?;
-        let unused = PendingInvitation::unused(&desk.stored);
+        let _claim = pending_changes.claim()?;
+        let unused = PendingInvitation::unused(&pending_changes.stored);
         unused.context(
             "no invitation waits. If it was used, withdraw the suggestion that `phalanx changes` lists",
         )?;
-        PendingInvitation::remove(&desk.stored)?;
+        PendingInvitation::remove(&pending_changes.stored)?;
         terminal::say("The invitation is withdrawn, and does not work any more.")?;
         return Ok(ExitCode::SUCCESS);
     }
     let none =
         "no suggestion of yours waits. This command moves no ETH: for that, see `phalanx validators --help`";
-    let entry = desk.choose(chosen, fits, none)?;
+    let entry = pending_changes.choose(chosen, fits, none)?;
     ensure!(
-        entry.author == desk.board().me(),
+        entry.author == pending_changes.board().me(),
         "only its author, {}, can withdraw it. You can decline it: `phalanx decline {}`",
         OperatorName::at(entry.author.0),
         entry.id
     );
-    say_no(&mut desk, &entry, chosen.yes)
+    say_no(&mut pending_changes, &entry, chosen.yes)
 }
 
-fn say_no(desk: &mut Desk<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitCode> {
-    let (id, me) = (entry.id, desk.board().me());
+fn say_no(pending_changes: &mut PendingChanges<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitCode> {
+    let (id, me) = (entry.id, pending_changes.board().me());
     if entry.said(Kind::Decline).contains(&me) {
         terminal::say(&format!("You have declined {id} already."))?;
         return Ok(ExitCode::SUCCESS);
@@ -119,17 +129,17 @@ fn say_no(desk: &mut Desk<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitC
         false => ("decline", "Decline it for good?"),
     };
     let cannot = || format!("cannot {verb} {id}");
-    desk.board().clone().decline(id, unix_now()).with_context(cannot)?;
-    consent::show(&screen::head(desk.board(), entry, &[]), !yes)?;
+    pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
+    consent::show(&screen::head(pending_changes.board(), entry, &[]), !yes)?;
     if !yes {
         terminal::confirm(question, "yes")?;
     }
-    let claim = desk.claim()?;
-    let decline = desk.stored.board.decline(id, unix_now()).with_context(cannot)?;
-    desk.stored.store(&decline)?;
-    desk.stored.drop_held_signatures(id);
+    let claim = pending_changes.claim()?;
+    let decline = pending_changes.stored.board.decline(id, unix_now()).with_context(cannot)?;
+    pending_changes.stored.store(&decline)?;
+    pending_changes.stored.drop_held_signatures(id);
     drop(claim);
-    let after = desk.board().entry(id).context("the suggestion is gone")?;
+    let after = pending_changes.board().entry(id).context("the suggestion is gone")?;
     terminal::say(&match screen::is_open(after) {
         true => "\nYou have declined it, and this node signs nothing for it. Enough others can still carry it out.".to_owned(),
         false if after.needed.count > after.said(Kind::Approval).len() => format!("\nIt is {}.", after.state_text(unix_now())),
@@ -138,7 +148,7 @@ fn say_no(desk: &mut Desk<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitC
             after.state_text(unix_now())
         ),
     })?;
-    desk.warn_unless_running();
+    pending_changes.warn_unless_running();
     Ok(ExitCode::SUCCESS)
 }
 

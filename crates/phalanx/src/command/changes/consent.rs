@@ -21,7 +21,7 @@ use store::clock::{EpochClock, unix_now};
 use store::exits::ExitStore;
 use store::lock_rotation::NodePaths;
 
-use super::desk::Desk;
+use super::pending_changes::PendingChanges;
 use super::{builders, screen};
 use crate::arguments::Approver;
 use crate::command::fee_recipient::{Change, Fees, Review};
@@ -54,7 +54,7 @@ pub(super) struct Checked {
 
 /// A suggestion that has passed this node's checks, and awaits the operator's confirmation.
 pub(in crate::command) struct Proposal<'a> {
-    pub(super) desk: Desk<'a>,
+    pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
     /// The suggestion's signed statement, if the suggestion is new and not yet stored.
     pub(super) new: Option<Statement>,
@@ -64,7 +64,7 @@ pub(in crate::command) struct Proposal<'a> {
 impl Proposal<'_> {
     /// Returns the verification number that all operators and a joining operator compare, or `None` if nobody joins.
     pub(in crate::command) fn number(&self) -> Option<String> {
-        screen::number(&self.desk.lock, &self.entry)
+        screen::number(&self.pending_changes.lock, &self.entry)
     }
 
     /// Returns the word that the operator must type to approve.
@@ -74,8 +74,8 @@ impl Proposal<'_> {
 
     /// Signs and stores the approval. The caller must have obtained the operator's confirmation.
     pub(in crate::command) fn commit(mut self) -> anyhow::Result<change::Id> {
-        self.checked.store(&mut self.desk, &self.entry, self.new)?;
-        self.desk.warn_unless_running();
+        self.checked.store(&mut self.pending_changes, &self.entry, self.new)?;
+        self.pending_changes.warn_unless_running();
         Ok(self.entry.id)
     }
 }
@@ -88,91 +88,105 @@ pub(super) struct Given<'a> {
 }
 
 /// Fetches the state of the chain from this operator's own beacon nodes.
-pub(super) fn chain(desk: &Desk<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
+pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
     );
-    let data = desk.node.data();
-    let fetch = ChainView::fetch(endpoints, &desk.lock, &data);
-    Ok(desk.runtime.block_on(terminal::asking_chain(fetch))?)
+    let data = pending_changes.node.data();
+    let fetch = ChainView::fetch(endpoints, &pending_changes.lock, &data);
+    Ok(pending_changes.runtime.block_on(terminal::asking_chain(fetch))?)
 }
 
 impl Checked {
-    fn new(desk: &Desk<'_>, approver: &Approver) -> Checked {
-        Checked { operators: desk.operators(approver), ..Checked::default() }
+    fn new(pending_changes: &PendingChanges<'_>, approver: &Approver) -> Checked {
+        Checked { operators: pending_changes.operators(approver), ..Checked::default() }
     }
 
     /// Checks a change of any kind.
-    pub(super) fn of(desk: &Desk<'_>, approver: &Approver, content: &Content) -> anyhow::Result<Checked> {
+    pub(super) fn of(
+        pending_changes: &PendingChanges<'_>,
+        approver: &Approver,
+        content: &Content,
+    ) -> anyhow::Result<Checked> {
         match content {
             Content::Fees { .. } => {
-                let change = Change { messages: content.registrations(&desk.lock), ..Change::default() };
-                let review = Fees::read(desk.node, &desk.lock)?.review(&change, false)?;
-                Checked::of_fees(desk, approver, content, review)
+                let change =
+                    Change { messages: content.registrations(&pending_changes.lock), ..Change::default() };
+                let review =
+                    Fees::read(pending_changes.node, &pending_changes.lock)?.review(&change, false)?;
+                Checked::of_fees(pending_changes, approver, content, review)
             }
-            Content::Exit { .. } => Checked::of_exits(desk, approver, content, chain(desk, approver)?),
+            Content::Exit { .. } => {
+                Checked::of_exits(pending_changes, approver, content, chain(pending_changes, approver)?)
+            }
             Content::ExitFiles { .. } => {
-                Checked::of_exit_files(desk, approver, content, chain(desk, approver)?)
+                Checked::of_exit_files(pending_changes, approver, content, chain(pending_changes, approver)?)
             }
             Content::Builders(list) => {
                 let builders::Review { lines, notes, warnings } =
-                    builders::review(&store::builders::read(&desk.node.data()), list)?;
-                Ok(Checked { lines, notes, warnings, ..Checked::new(desk, approver) })
+                    builders::review(&store::builders::read(&pending_changes.node.data()), list)?;
+                Ok(Checked { lines, notes, warnings, ..Checked::new(pending_changes, approver) })
             }
-            _ => Checked::of_ceremony(desk, approver, content),
+            _ => Checked::of_ceremony(pending_changes, approver, content),
         }
     }
 
     /// Prepares the approval of a reviewed change of fees, and opens the signer for its registrations.
     pub(super) fn of_fees(
-        desk: &Desk<'_>,
+        pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
         Review { text, warnings, pairs, .. }: Review,
     ) -> anyhow::Result<Checked> {
         let keys: Vec<_> = content
-            .registrations(&desk.lock)
+            .registrations(&pending_changes.lock)
             .iter()
             .map(|registration| GroupKey(registration.pubkey))
             .collect();
-        let signer = Some(signer(desk, approver, &keys)?);
+        let signer = Some(signer(pending_changes, approver, &keys)?);
         Ok(Checked {
             lines: vec![text],
             fee_changes: pairs,
             warnings,
             signer,
-            ..Checked::new(desk, approver)
+            ..Checked::new(pending_changes, approver)
         })
     }
 
     /// Checks suggested exits against the chain, and opens the signer for them.
     pub(super) fn of_exits(
-        desk: &Desk<'_>,
+        pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
         chain: ChainView,
     ) -> anyhow::Result<Checked> {
-        let exits = content.exits(&desk.lock);
+        let exits = content.exits(&pending_changes.lock);
         let warnings = exit::compare(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
-        let signer = Some(signer(desk, approver, &keys)?);
-        let lines = vec![desk.runtime.block_on(exit::consequences(&exits, &chain))];
-        Ok(Checked { lines, warnings, signer, spec: Some(chain.spec), ..Checked::new(desk, approver) })
+        let signer = Some(signer(pending_changes, approver, &keys)?);
+        let lines = vec![pending_changes.runtime.block_on(exit::consequences(&exits, &chain))];
+        Ok(Checked {
+            lines,
+            warnings,
+            signer,
+            spec: Some(chain.spec),
+            ..Checked::new(pending_changes, approver)
+        })
     }
 
     /// Checks a suggestion that gives its author signed exits as files, and opens the signer for those exits.
     pub(super) fn of_exit_files(
-        desk: &Desk<'_>,
+        pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
         chain: ChainView,
     ) -> anyhow::Result<Checked> {
-        let exits = content.signed_exits(&desk.lock);
+        let exits = content.signed_exits(&pending_changes.lock);
         exit::require_indices(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
-        let signer = Some(signer(desk, approver, &keys)?);
+        let signer = Some(signer(pending_changes, approver, &keys)?);
         let lines = exits.iter().map(|(key, exit)| format!("  {}  {key}", exit.validator_index)).collect();
         let notes = [
             "Nothing is published now. The author alone gets a complete exit of each of these validators, as a file.",
@@ -185,21 +199,25 @@ impl Checked {
             notes: notes.map(str::to_owned).into(),
             signer,
             spec: Some(chain.spec),
-            ..Checked::new(desk, approver)
+            ..Checked::new(pending_changes, approver)
         })
     }
 
     /// Checks a change that needs a key ceremony, and describes its consequences.
-    fn of_ceremony(desk: &Desk<'_>, approver: &Approver, content: &Content) -> anyhow::Result<Checked> {
-        let me = desk.board().me();
-        if content.check(&desk.lock, unix_now())?.operators.contains(&me) {
-            require_able(desk, approver).context("this node cannot take part in the ceremony")?;
+    fn of_ceremony(
+        pending_changes: &PendingChanges<'_>,
+        approver: &Approver,
+        content: &Content,
+    ) -> anyhow::Result<Checked> {
+        let me = pending_changes.board().me();
+        if content.check(&pending_changes.lock, unix_now())?.operators.contains(&me) {
+            require_able(pending_changes, approver).context("this node cannot take part in the ceremony")?;
         }
-        let mut checked = Checked::new(desk, approver);
+        let mut checked = Checked::new(pending_changes, approver);
         if let Content::Validators(groups) = content {
-            checked.describe_new_validators(desk, groups)?;
+            checked.describe_new_validators(pending_changes, groups)?;
         } else {
-            checked.describe_new_shares(desk, content)?;
+            checked.describe_new_shares(pending_changes, content)?;
         }
         checked.notes.push(
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
@@ -216,18 +234,23 @@ impl Checked {
     }
 
     /// Adds the lines, warnings and notes for a change that adds validators.
-    fn describe_new_validators(&mut self, desk: &Desk<'_>, groups: &[NewValidators]) -> anyhow::Result<()> {
+    fn describe_new_validators(
+        &mut self,
+        pending_changes: &PendingChanges<'_>,
+        groups: &[NewValidators],
+    ) -> anyhow::Result<()> {
         let recipients = groups
             .iter()
             .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
-        self.warnings = burn::check(desk.lock.definition.fork_version, recipients)?;
+        self.warnings = burn::check(pending_changes.lock.definition.fork_version, recipients)?;
         let added: usize = groups.iter().map(|group| group.count as usize).sum();
-        let before = desk.lock.validators.len();
+        let before = pending_changes.lock.validators.len();
         self.lines.push(format!("validators: {before} → {}", before + added));
         self.lines.extend(groups.iter().map(describe_group));
-        self.warnings.extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(desk, group)));
-        let me = Holder::Operator(desk.key.public_key());
-        if !exit::record::read(desk.node).validators_of(me).is_empty() {
+        self.warnings
+            .extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(pending_changes, group)));
+        let me = Holder::Operator(pending_changes.key.public_key());
+        if !exit::record::read(pending_changes.node).validators_of(me).is_empty() {
             self.notes.push(
                 "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits.".to_owned(),
             );
@@ -238,12 +261,16 @@ impl Checked {
     }
 
     /// Adds the warnings and notes for a change that replaces the key shares.
-    fn describe_new_shares(&mut self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<()> {
-        let lock = &desk.lock;
+    fn describe_new_shares(
+        &mut self,
+        pending_changes: &PendingChanges<'_>,
+        content: &Content,
+    ) -> anyhow::Result<()> {
+        let lock = &pending_changes.lock;
         let after = content.new_definition(lock)?.context("the change makes no lock")?;
         self.warnings = screen::whole_keys(&lock.definition, &after);
         self.exposes_whole_keys = !self.warnings.is_empty();
-        self.warnings.extend(exit_file_warnings(desk, content));
+        self.warnings.extend(exit_file_warnings(pending_changes, content));
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
             self.notes.push(
@@ -252,8 +279,8 @@ impl Checked {
                     .to_owned(),
             );
         }
-        if !content.removes(desk.board().me()) {
-            let pending = ExitStore::partial(&desk.node.data());
+        if !content.removes(pending_changes.board().me()) {
+            let pending = ExitStore::partial(&pending_changes.node.data());
             pending.require_readable()?;
             self.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
         }
@@ -261,7 +288,7 @@ impl Checked {
             let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
             self.notes.push(limit.to_owned());
         }
-        let notice = notice(desk);
+        let notice = notice(pending_changes);
         self.notes.push(format!(
             "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."
         ));
@@ -269,8 +296,12 @@ impl Checked {
     }
 
     /// Returns three paragraphs for the operator: the description of the change, the notes on its consequences, and the warnings.
-    fn consequences(&self, desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<[String; 3]> {
-        let lock = &desk.lock;
+    fn consequences(
+        &self,
+        pending_changes: &PendingChanges<'_>,
+        entry: &Entry,
+    ) -> anyhow::Result<[String; 3]> {
+        let lock = &pending_changes.lock;
         let content = entry.content();
         let mut lines = self.lines.clone();
         let mut warnings = self.warnings.clone();
@@ -281,16 +312,21 @@ impl Checked {
             lines.extend(screen::operators(lock, content, &after));
             warnings.extend(screen::lost_margin(&lock.definition, &after));
         }
-        warnings.extend(screen::conflicts(desk.board(), entry));
+        warnings.extend(screen::conflicts(pending_changes.board(), entry));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
     /// Prints the full description of the suggestion. Returns the verification number if an operator is joining.
-    pub(super) fn show(&self, desk: &Desk<'_>, entry: &Entry, asks: bool) -> anyhow::Result<Option<String>> {
-        let number = screen::number(&desk.lock, entry);
-        let mut parts = vec![screen::head(desk.board(), entry, &self.operators)];
-        parts.extend(self.consequences(desk, entry)?);
+    pub(super) fn show(
+        &self,
+        pending_changes: &PendingChanges<'_>,
+        entry: &Entry,
+        asks: bool,
+    ) -> anyhow::Result<Option<String>> {
+        let number = screen::number(&pending_changes.lock, entry);
+        let mut parts = vec![screen::head(pending_changes.board(), entry, &self.operators)];
+        parts.extend(self.consequences(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
         show(&parts.join("\n\n"), asks)?;
@@ -300,12 +336,12 @@ impl Checked {
     /// Shows the suggestion, asks for confirmation, and stores the approval. `new` is the suggestion's statement if it is not stored yet.
     pub(super) fn approve(
         self,
-        desk: &mut Desk<'_>,
+        pending_changes: &mut PendingChanges<'_>,
         (entry, new): (&Entry, Option<Statement>),
         given: Given<'_>,
     ) -> anyhow::Result<()> {
-        let number = self.show(desk, entry, !given.yes)?;
-        let needs_our_approval = entry.needed.operators.contains(&desk.board().me());
+        let number = self.show(pending_changes, entry, !given.yes)?;
+        let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
         if let Err(error) =
             ask_for_confirmation(self.word(entry.content()), number.as_deref(), given, needs_our_approval)
         {
@@ -313,28 +349,33 @@ impl Checked {
             if !stays_open {
                 return Err(error);
             }
-            let verb = if entry.author == desk.board().me() { "retract" } else { "decline" };
+            let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
             bail!("you have not approved it, and it stays open. To end that: phalanx {verb} {}", entry.id);
         }
-        self.store(desk, entry, new)?;
-        let entry = desk.board().entry(entry.id).context("the suggestion is gone")?;
+        self.store(pending_changes, entry, new)?;
+        let entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
         let done = if needs_our_approval {
             "You have approved it."
         } else {
             "It is suggested, and does not need your approval."
         };
-        terminal::say(&format!("\n{done} {}", what_follows(desk, entry)))?;
-        desk.warn_unless_running();
+        terminal::say(&format!("\n{done} {}", what_follows(pending_changes, entry)))?;
+        pending_changes.warn_unless_running();
         Ok(())
     }
 
     /// Signs the confirmed change. Stores the suggestion if it is `new`, and this operator's approval if the change needs that approval.
-    fn store(&self, desk: &mut Desk<'_>, entry: &Entry, new: Option<Statement>) -> anyhow::Result<()> {
-        let needs_our_approval = entry.needed.operators.contains(&desk.board().me());
-        let signatures = self.sign(desk, entry.content())?;
-        let claim = desk.claim()?;
+    fn store(
+        &self,
+        pending_changes: &mut PendingChanges<'_>,
+        entry: &Entry,
+        new: Option<Statement>,
+    ) -> anyhow::Result<()> {
+        let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
+        let signatures = self.sign(pending_changes, entry.content())?;
+        let claim = pending_changes.claim()?;
         let now = unix_now();
-        let board = &mut desk.stored.board;
+        let board = &mut pending_changes.stored.board;
         if let Some(suggestion) = &new {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
         }
@@ -344,13 +385,13 @@ impl Checked {
             None
         };
         if let Some(suggestion) = new {
-            desk.stored.store(&suggestion)?;
+            pending_changes.stored.store(&suggestion)?;
         }
         if let Some(approval) = approval {
-            desk.stored.store_approval(&approval, &signatures)?;
+            pending_changes.stored.store_approval(&approval, &signatures)?;
             // Approving an exit overrides an earlier `exit drop` of that exit.
-            let partial_exits = ExitStore::partial(&desk.node.data());
-            for (key, exit) in entry.content().exits(&desk.lock) {
+            let partial_exits = ExitStore::partial(&pending_changes.node.data());
+            for (key, exit) in entry.content().exits(&pending_changes.lock) {
                 partial_exits.want_again(&key, exit.epoch);
             }
         }
@@ -373,15 +414,21 @@ impl Checked {
     }
 
     /// Signs the change's exits or registrations with this node's key shares. Other changes need no such signatures.
-    fn sign(&self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<Vec<SignatureBytes>> {
+    fn sign(
+        &self,
+        pending_changes: &PendingChanges<'_>,
+        content: &Content,
+    ) -> anyhow::Result<Vec<SignatureBytes>> {
         let signatures = match (&self.signer, &self.spec) {
             (Some(signer), Some(spec)) => {
-                let exits = content.signed_exits(&desk.lock);
-                desk.runtime.block_on(signer.exits(&Consent::given_by_operator(&exits), spec))?
+                let exits = content.signed_exits(&pending_changes.lock);
+                pending_changes.runtime.block_on(signer.exits(&Consent::given_by_operator(&exits), spec))?
             }
             (Some(signer), None) => {
-                let registrations = content.registrations(&desk.lock);
-                desk.runtime.block_on(signer.registrations(&Consent::given_by_operator(&registrations)))?
+                let registrations = content.registrations(&pending_changes.lock);
+                pending_changes
+                    .runtime
+                    .block_on(signer.registrations(&Consent::given_by_operator(&registrations)))?
             }
             (None, _) => Vec::new(),
         };
@@ -401,7 +448,7 @@ pub(in crate::command) fn show(text: &str, asks: bool) -> anyhow::Result<()> {
 }
 
 /// Returns a message that says whose approvals are still missing, and how those operators can approve.
-pub(super) fn what_follows(desk: &Desk<'_>, entry: &Entry) -> String {
+pub(super) fn what_follows(pending_changes: &PendingChanges<'_>, entry: &Entry) -> String {
     let missing = entry.missing();
     let id = entry.id;
     let still_needed = entry.needed.count.saturating_sub(entry.approved().len());
@@ -416,7 +463,7 @@ pub(super) fn what_follows(desk: &Desk<'_>, entry: &Entry) -> String {
     } else {
         format!("{still_needed} more of {}", screen::names(&missing))
     };
-    let typist = if missing.contains(&desk.board().me()) {
+    let typist = if missing.contains(&pending_changes.board().me()) {
         "Type this here, and ask the others to type it"
     } else {
         "Ask them to type this"
@@ -468,10 +515,19 @@ fn ask_for_confirmation(
 
 /// Opens the signer for these validators, and checks that it holds this node's own shares. Peers attribute the signatures to this node's
 /// share number, so other shares would produce invalid signatures.
-fn signer(desk: &Desk<'_>, approver: &Approver, keys: &[GroupKey]) -> anyhow::Result<ShareSigner> {
-    let signer = desk.runtime.block_on(partials::signer(desk.node, &approver.signing, &desk.lock, keys))?;
+fn signer(
+    pending_changes: &PendingChanges<'_>,
+    approver: &Approver,
+    keys: &[GroupKey],
+) -> anyhow::Result<ShareSigner> {
+    let signer = pending_changes.runtime.block_on(partials::signer(
+        pending_changes.node,
+        &approver.signing,
+        &pending_changes.lock,
+        keys,
+    ))?;
     ensure!(
-        signer.index() == desk.lock.share_index(&desk.key.public_key())?,
+        signer.index() == pending_changes.lock.share_index(&pending_changes.key.public_key())?,
         "the key shares are those of {}, and not this node's: name its own with --validator-keys-dir",
         cluster::OperatorName::of_share(signer.index().number())
     );
@@ -480,30 +536,36 @@ fn signer(desk: &Desk<'_>, approver: &Approver, keys: &[GroupKey]) -> anyhow::Re
 
 /// Checks that this node can take part in a ceremony. A problem found now is better than a ceremony that fails after all others have
 /// approved.
-fn require_able(desk: &Desk<'_>, Approver { node, signing, .. }: &Approver) -> anyhow::Result<()> {
+fn require_able(
+    pending_changes: &PendingChanges<'_>,
+    Approver { node, signing, .. }: &Approver,
+) -> anyhow::Result<()> {
     // A restored node's shares may have expired. Without this rule, such nodes could remove the operator whose answer they are waiting for,
     // and then sign with expired shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
     );
-    eprintln!("checking this node's key shares of {}", count(desk.lock.validators.len(), "validator"));
-    let shares = signing.sources(node, &desk.lock)?.for_change()?;
-    let share_index = desk.lock.share_index(&desk.key.public_key())?;
-    shares.require_all_of(&desk.lock, share_index)?;
+    eprintln!(
+        "checking this node's key shares of {}",
+        count(pending_changes.lock.validators.len(), "validator")
+    );
+    let shares = signing.sources(node, &pending_changes.lock)?.for_change()?;
+    let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
+    shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
     // If the ledger has promised a handover to `phalanx edit`, this lock is outdated. A stopped node checks for that promise by itself.
-    if desk.is_node_running() {
-        desk.runtime.block_on(desk.ledger().require_unchanged())?;
+    if pending_changes.is_node_running() {
+        pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }
     Ok(())
 }
 
 /// Returns a warning for each operator who leaves the cluster while holding exit files.
-fn exit_file_warnings(desk: &Desk<'_>, content: &Content) -> Vec<String> {
-    let record = exit::record::read(desk.node);
+fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
+    let record = exit::record::read(pending_changes.node);
     let mut warnings = Vec::new();
-    for (position, operator) in (0..=u8::MAX).zip(desk.lock.operators().unwrap_or_default()) {
+    for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
         let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
         if has_files && content.removes(qbft::PeerIndex(position)) {
             warnings.push(format!(
@@ -526,10 +588,10 @@ fn describe_group(group: &NewValidators) -> String {
 }
 
 /// Returns a warning if no existing validator has the new validators' withdrawal address.
-fn unknown_withdrawal_warning(desk: &Desk<'_>, group: &NewValidators) -> Option<String> {
-    let address = |position| desk.lock.definition.addresses_of(position)?.withdrawal.address();
-    let is_known =
-        (0..desk.lock.validators.len()).any(|position| address(position) == Some(group.withdrawal));
+fn unknown_withdrawal_warning(pending_changes: &PendingChanges<'_>, group: &NewValidators) -> Option<String> {
+    let address = |position| pending_changes.lock.definition.addresses_of(position)?.withdrawal.address();
+    let is_known = (0..pending_changes.lock.validators.len())
+        .any(|position| address(position) == Some(group.withdrawal));
     if is_known {
         return None;
     }
@@ -540,8 +602,11 @@ fn unknown_withdrawal_warning(desk: &Desk<'_>, group: &NewValidators) -> Option<
 }
 
 /// Describes the time from a ceremony to the first epoch of its new shares, as a duration if the chain is known, and otherwise in epochs.
-fn notice(desk: &Desk<'_>) -> String {
-    let known = ChainFile::of(&desk.node.data()).known(desk.lock.definition.fork_version).ok().flatten();
+fn notice(pending_changes: &PendingChanges<'_>) -> String {
+    let known = ChainFile::of(&pending_changes.node.data())
+        .known(pending_changes.lock.definition.fork_version)
+        .ok()
+        .flatten();
     match known.map(|known| EpochClock::of(&known.spec)) {
         Some(clock) => {
             let seconds = NOTICE_EPOCHS * clock.slots_per_epoch * clock.slot_duration_ms / 1_000;

@@ -21,7 +21,7 @@ use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
 use super::consent::{self, Checked, Given, Proposal};
-use super::desk::{Desk, PAUSE};
+use super::pending_changes::{PAUSE, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
 use crate::command::exit;
@@ -69,9 +69,9 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
                 id
             }
             Next::Approve(proposal) => {
-                let Proposal { mut desk, entry, new, checked } = *proposal;
+                let Proposal { mut pending_changes, entry, new, checked } = *proposal;
                 checked.approve(
-                    &mut desk,
+                    &mut pending_changes,
                     (&entry, new),
                     Given { yes: arguments.common.yes, number: None },
                 )?;
@@ -82,19 +82,19 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
             return terminal::say("Repeat this command when the others have approved.");
         }
         eprintln!("Waiting for their signatures. After Ctrl-C, the same command goes on.");
-        wait_for_signatures(&mut Desk::open(&arguments.common.approver.node)?, id)?;
+        wait_for_signatures(&mut PendingChanges::open(&arguments.common.approver.node)?, id)?;
     }
 }
 
 /// Returns when the released signatures make complete exits.
-fn wait_for_signatures(desk: &mut Desk<'_>, id: Id) -> anyhow::Result<()> {
+fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyhow::Result<()> {
     let mut tried = None;
     loop {
-        drop(desk.claim()?);
-        let entry = desk.board().entry(id).context("the suggestion is gone")?.clone();
+        drop(pending_changes.claim()?);
+        let entry = pending_changes.board().entry(id).context("the suggestion is gone")?.clone();
         ensure!(screen::is_open(&entry), "suggestion {id} waits no more: {}", entry.state_text(unix_now()));
         let released = Some(entry.signatures().count());
-        if tried != released && combine(desk, &entry)?.is_some() {
+        if tried != released && combine(pending_changes, &entry)?.is_some() {
             return Ok(());
         }
         tried = released;
@@ -105,19 +105,19 @@ fn wait_for_signatures(desk: &mut Desk<'_>, id: Id) -> anyhow::Result<()> {
 /// Writes the files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion of those that still lack.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let (flags, directory) = (&arguments.common, &*arguments.directory);
-    let mut desk = Desk::open(&flags.approver.node)?;
-    let chain = consent::chain(&desk, &flags.approver)?;
-    let named = suggest::keys(&desk, &arguments.validators, Some(&chain))?;
-    let positions = suggest::positions(&desk);
+    let mut pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let chain = consent::chain(&pending_changes, &flags.approver)?;
+    let named = suggest::keys(&pending_changes, &arguments.validators, Some(&chain))?;
+    let positions = suggest::positions(&pending_changes);
     let wanted: BTreeSet<GroupKey> =
         if named.is_empty() { positions.keys().copied().collect() } else { named };
-    let mut held = exit_directory::held(directory, &wanted, &chain, &key_table(&desk)?)?;
+    let mut held = exit_directory::held(directory, &wanted, &chain, &key_table(&pending_changes)?)?;
 
     let mut written = 0;
-    if let Some(entry) = awaited(&desk) {
-        require_same_request(&desk, &entry, &wanted)?;
-        let Some(exits) = combine(&desk, &entry)? else {
-            let next = Next::Wait { id: entry.id, text: consent::what_follows(&desk, &entry) };
+    if let Some(entry) = awaited(&pending_changes) {
+        require_same_request(&pending_changes, &entry, &wanted)?;
+        let Some(exits) = combine(&pending_changes, &entry)? else {
+            let next = Next::Wait { id: entry.id, text: consent::what_follows(&pending_changes, &entry) };
             return Ok(Progress { written, next });
         };
         for (key, exit) in exits {
@@ -126,10 +126,10 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
                 written += 1;
             }
         }
-        finish(&mut desk, &entry)?;
+        finish(&mut pending_changes, &entry)?;
     }
 
-    record_held(&desk, &held, &chain);
+    record_held(&pending_changes, &held, &chain);
 
     let unpaid = wanted.iter().filter(|key| !chain.validators.contains_key(key)).count();
     if unpaid > 0 {
@@ -151,25 +151,34 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     // The others must not sign for a directory that then cannot be written.
     std::fs::remove_file(exit::write_file(directory, ".trial", &())?)
         .context("cannot delete a file in that directory")?;
-    let content =
-        Content::ExitFiles { epoch: chain.epoch(), validators, recipient: own_key(&desk)?.recipient() };
-    let proposal = suggest::submit(desk, flags, content, |desk, content| {
-        Checked::of_exit_files(desk, &flags.approver, content, chain)
+    let content = Content::ExitFiles {
+        epoch: chain.epoch(),
+        validators,
+        recipient: own_key(&pending_changes)?.recipient(),
+    };
+    let proposal = suggest::submit(pending_changes, flags, content, |pending_changes, content| {
+        Checked::of_exit_files(pending_changes, &flags.approver, content, chain)
     })?;
     Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }
 
 /// The suggestion of exit files that this operator has made on this machine, and has not collected.
-fn awaited(desk: &Desk<'_>) -> Option<Entry> {
+fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     let is_own = |entry: &&Entry| {
-        entry.author == desk.board().me() && entry.has_consent() && entry.content().recipient().is_some()
+        entry.author == pending_changes.board().me()
+            && entry.has_consent()
+            && entry.content().recipient().is_some()
     };
-    desk.board().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
+    pending_changes.board().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
 /// The command writes no file of a validator that the operator has not named.
-fn require_same_request(desk: &Desk<'_>, earlier: &Entry, wanted: &BTreeSet<GroupKey>) -> anyhow::Result<()> {
-    let exits = earlier.content().signed_exits(&desk.lock);
+fn require_same_request(
+    pending_changes: &PendingChanges<'_>,
+    earlier: &Entry,
+    wanted: &BTreeSet<GroupKey>,
+) -> anyhow::Result<()> {
+    let exits = earlier.content().signed_exits(&pending_changes.lock);
     let id = earlier.id;
     ensure!(
         exits.iter().all(|(key, _)| wanted.contains(key)),
@@ -180,16 +189,22 @@ fn require_same_request(desk: &Desk<'_>, earlier: &Entry, wanted: &BTreeSet<Grou
 }
 
 /// The complete exits, if enough operators have released right signatures.
-fn combine(desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<Option<Vec<(GroupKey, SignedVoluntaryExit)>>> {
-    let (id, me, secret) = (entry.id, desk.board().me(), own_key(desk)?);
+fn combine(
+    pending_changes: &PendingChanges<'_>,
+    entry: &Entry,
+) -> anyhow::Result<Option<Vec<(GroupKey, SignedVoluntaryExit)>>> {
+    let (id, me, secret) = (entry.id, pending_changes.board().me(), own_key(pending_changes)?);
     if entry.content().recipient() != Some(&secret.recipient()) {
         bail!("the key of suggestion {id} is lost. Run `phalanx retract {id}`, and then this command again");
     }
     if entry.signatures().count() + 1 < entry.needed.count {
         return Ok(None);
     }
-    let (own, exits, spec) =
-        (desk.stored.held_signatures(id)?, entry.content().signed_exits(&desk.lock), spec(desk)?);
+    let (own, exits, spec) = (
+        pending_changes.stored.held_signatures(id)?,
+        entry.content().signed_exits(&pending_changes.lock),
+        spec(pending_changes)?,
+    );
     let (mut opened, mut wrong) = (Vec::new(), BTreeSet::new());
     for (operator, envelope) in
         entry.signatures().filter(|(operator, _)| *operator != me).chain([(me, &own[..])])
@@ -205,7 +220,8 @@ fn combine(desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<Option<Vec<(GroupKe
         signing_root: Signed::Exit(*exit).signing_root(&spec),
         partials: opened.iter().map(|(share, signatures)| (*share, signatures[position])).collect(),
     };
-    let combined = key_table(desk)?.combine(&exits.iter().enumerate().map(item).collect::<Vec<_>>());
+    let combined =
+        key_table(pending_changes)?.combine(&exits.iter().enumerate().map(item).collect::<Vec<_>>());
     wrong.extend(combined.iter().flat_map(|one| &one.culprits));
     terminal::warn(
         wrong
@@ -225,28 +241,28 @@ fn combine(desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<Option<Vec<(GroupKe
 }
 
 /// Records that this operator has these files. That includes those which an earlier release has written.
-fn record_held(desk: &Desk<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
+fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
     let mut exits = Vec::new();
     for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {
         exits.push((*key, eth::VoluntaryExit { epoch: chain.epoch(), validator_index: validator.index }));
     }
-    exit::record::note(desk.node, Holder::Operator(desk.key.public_key()), &exits);
+    exit::record::note(pending_changes.node, Holder::Operator(pending_changes.key.public_key()), &exits);
 }
 
 /// Tells the others that the suggestion is carried out.
-fn finish(desk: &mut Desk<'_>, entry: &Entry) -> anyhow::Result<()> {
-    let own = desk.stored.held_signatures(entry.id)?;
-    let _claim = desk.claim()?;
+fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Result<()> {
+    let own = pending_changes.stored.held_signatures(entry.id)?;
+    let _claim = pending_changes.claim()?;
     // If the suggestion has ended meanwhile, there is nothing to tell.
-    if let Ok(done) = desk.stored.board.release(entry.id, own, unix_now()) {
-        desk.stored.store(&done)?;
+    if let Ok(done) = pending_changes.stored.board.release(entry.id, own, unix_now()) {
+        pending_changes.stored.store(&done)?;
     }
     Ok(())
 }
 
 /// A confined node cannot read this key, so an intruder in it gets no exit.
-fn own_key(desk: &Desk<'_>) -> anyhow::Result<EnvelopeKey> {
-    let path: PathBuf = desk.node.data().path(names::EXIT_FILES_KEY);
+fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> {
+    let path: PathBuf = pending_changes.node.data().path(names::EXIT_FILES_KEY);
     if !path.exists() {
         directory::replace_file(&path, EnvelopeKey::generate().as_bytes(), 0o600)?;
         directory::give_to_owner_of_parent(&path);
@@ -255,11 +271,12 @@ fn own_key(desk: &Desk<'_>) -> anyhow::Result<EnvelopeKey> {
         .with_context(|| format!("{} is damaged: delete it", path.display()))
 }
 
-fn spec(desk: &Desk<'_>) -> anyhow::Result<Spec> {
-    let known = ChainFile::of(&desk.node.data()).known(desk.lock.definition.fork_version)?;
+fn spec(pending_changes: &PendingChanges<'_>) -> anyhow::Result<Spec> {
+    let known =
+        ChainFile::of(&pending_changes.node.data()).known(pending_changes.lock.definition.fork_version)?;
     Ok(known.context("the node has not stored its chain yet: start it")?.spec)
 }
 
-fn key_table(desk: &Desk<'_>) -> anyhow::Result<KeyTable> {
-    Ok(cluster_files::key_table(&desk.lock, &desk.node.lock_file)?)
+fn key_table(pending_changes: &PendingChanges<'_>) -> anyhow::Result<KeyTable> {
+    Ok(cluster_files::key_table(&pending_changes.lock, &pending_changes.node.lock_file)?)
 }

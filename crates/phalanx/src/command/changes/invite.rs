@@ -11,7 +11,7 @@ use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
 use super::consent::{self, Checked, Given};
-use super::desk::{Desk, PAUSE};
+use super::pending_changes::{PAUSE, PendingChanges};
 use super::screen;
 use crate::arguments::InviteFlags;
 use crate::arguments::values::Operator;
@@ -22,10 +22,12 @@ const OPENING: Duration = Duration::from_secs(30);
 
 /// Invites a newcomer, in the place of an operator or after the last. The same command goes on with an invitation that waits.
 pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
-    let Invited { mut desk, pending, example } = Invited::open(flags, replaces)?;
-    let after = example.new_definition(&desk.lock)?;
+    let Invited { mut pending_changes, pending, example } = Invited::open(flags, replaces)?;
+    let after = example.new_definition(&pending_changes.lock)?;
     if let Some(line) = pending.line.as_ref().filter(|_| pending.suggestion.is_none()) {
-        if let Some(gain) = after.and_then(|after| screen::gained_safety(&desk.lock.definition, &after)) {
+        if let Some(gain) =
+            after.and_then(|after| screen::gained_safety(&pending_changes.lock.definition, &after))
+        {
             terminal::say(&format!("Before you invite somebody: {gain}.\n"))?;
         }
         terminal::say(&invitation(line, pending.expires, flags.qr))?;
@@ -36,19 +38,19 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
             "waiting for the newcomer. After Ctrl-C the invitation stays valid, and `phalanx approve` goes on later"
         );
     }
-    let entry = joined(&mut desk, &pending, &example)?;
-    let checked = Checked::of(&desk, &flags.common.approver, entry.content())?;
+    let entry = joined(&mut pending_changes, &pending, &example)?;
+    let checked = Checked::of(&pending_changes, &flags.common.approver, entry.content())?;
     let can_ask = std::io::stdin().is_terminal() && !flags.no_wait;
-    if can_ask && desk.board().waits_for_me(&entry, unix_now()) {
-        return checked.approve(&mut desk, (&entry, None), Given::default());
+    if can_ask && pending_changes.board().waits_for_me(&entry, unix_now()) {
+        return checked.approve(&mut pending_changes, (&entry, None), Given::default());
     }
-    checked.show(&desk, &entry, false)?;
-    terminal::say(&consent::what_follows(&desk, &entry))
+    checked.show(&pending_changes, &entry, false)?;
+    terminal::say(&consent::what_follows(&pending_changes, &entry))
 }
 
 /// An invitation that the node serves.
 pub(in crate::command) struct Invited<'a> {
-    desk: Desk<'a>,
+    pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,
     /// The change, with a made-up newcomer.
     example: change::Content,
@@ -69,36 +71,40 @@ impl<'a> Invited<'a> {
             "--invitation-validity: an invitation is valid for {} at most",
             words::duration(LIFETIME_S)
         );
-        let mut desk = Desk::open(&approver.node)?;
-        desk.require_current_lock()?;
-        let replaces = desk.numbers(replaces, &flags.common)?.pop();
+        let mut pending_changes = PendingChanges::open(&approver.node)?;
+        pending_changes.require_current_lock()?;
+        let replaces = pending_changes.numbers(replaces, &flags.common)?.pop();
         let mut fresh = PendingInvitation::new(replaces, flags.invitation_validity, flags.common.valid_for);
-        let example = fresh.example(&desk.key.public_key());
-        let earlier = waiting(&desk, replaces)?;
+        let example = fresh.example(&pending_changes.key.public_key());
+        let earlier = waiting(&pending_changes, replaces)?;
         if earlier.is_none() {
-            desk.board()
+            pending_changes
+                .board()
                 .clone()
                 .suggest(example.clone(), unix_now(), fresh.lifetime_s)
                 .context("cannot suggest this")?;
-            desk.board().check_conflicts(&example, None, unix_now()).context("cannot suggest this")?;
+            pending_changes
+                .board()
+                .check_conflicts(&example, None, unix_now())
+                .context("cannot suggest this")?;
         }
         ensure!(
-            desk.is_node_running(),
+            pending_changes.is_node_running(),
             "the newcomer joins through this operator's node, which does not run: start it"
         );
         // The operator learns now if this node cannot take part. The approval checks the real change.
-        Checked::of(&desk, approver, &example)?;
+        Checked::of(&pending_changes, approver, &example)?;
         if earlier.is_none() {
-            fresh.public_ip = desk
+            fresh.public_ip = pending_changes
                 .runtime
                 .block_on(terminal::asking_chain(BeaconNodes::ask(&approver.beacon.endpoints())))?
                 .public_ip;
-            let _claim = desk.claim()?;
-            if waiting(&desk, replaces)?.is_none() {
-                fresh.save(&desk.stored)?;
+            let _claim = pending_changes.claim()?;
+            if waiting(&pending_changes, replaces)?.is_none() {
+                fresh.save(&pending_changes.stored)?;
             }
         }
-        Ok(Invited { pending: opened(&mut desk)?, desk, example })
+        Ok(Invited { pending: opened(&mut pending_changes)?, pending_changes, example })
     }
 
     pub(in crate::command) fn line(&self) -> String {
@@ -107,17 +113,20 @@ impl<'a> Invited<'a> {
 
     /// Waits until the newcomer has used it, and returns the hash of the suggestion.
     pub(in crate::command) fn joined(mut self) -> anyhow::Result<String> {
-        Ok(joined(&mut self.desk, &self.pending, &self.example)?.id.hex())
+        Ok(joined(&mut self.pending_changes, &self.pending, &self.example)?.id.hex())
     }
 }
 
 /// The invitation for this place that is still of use, if there is one. A node has one invitation at a time.
-fn waiting(desk: &Desk<'_>, replaces: Option<u8>) -> anyhow::Result<Option<PendingInvitation>> {
+fn waiting(
+    pending_changes: &PendingChanges<'_>,
+    replaces: Option<u8>,
+) -> anyhow::Result<Option<PendingInvitation>> {
     let is_of_use = |pending: &PendingInvitation| match pending.suggestion {
-        Some(id) => desk.board().entry(id).is_some_and(screen::is_open),
+        Some(id) => pending_changes.board().entry(id).is_some_and(screen::is_open),
         None => pending.is_unused(),
     };
-    let pending = PendingInvitation::load(&desk.stored).ok().flatten().filter(is_of_use);
+    let pending = PendingInvitation::load(&pending_changes.stored).ok().flatten().filter(is_of_use);
     ensure!(
         pending.as_ref().is_none_or(|pending| pending.replaces == replaces),
         "you have invited a newcomer for another place, and the cluster takes one at a time: wait for it, or run `phalanx retract`"
@@ -126,10 +135,11 @@ fn waiting(desk: &Desk<'_>, replaces: Option<u8>) -> anyhow::Result<Option<Pendi
 }
 
 /// Waits until the node has put its addresses into the invitation.
-fn opened(desk: &mut Desk<'_>) -> anyhow::Result<PendingInvitation> {
+fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInvitation> {
     let until = Instant::now() + OPENING;
     loop {
-        let pending = PendingInvitation::load(&desk.stored)?.context("the invitation was withdrawn")?;
+        let pending =
+            PendingInvitation::load(&pending_changes.stored)?.context("the invitation was withdrawn")?;
         let why = match &pending.obstacle {
             _ if pending.line.is_some() => return Ok(pending),
             Some(why) => why,
@@ -141,8 +151,8 @@ fn opened(desk: &mut Desk<'_>) -> anyhow::Result<PendingInvitation> {
                 "the node does not take up the invitation. If it runs an earlier release, restart it with this one"
             }
         };
-        let _claim = desk.claim()?;
-        PendingInvitation::remove(&desk.stored)?;
+        let _claim = pending_changes.claim()?;
+        PendingInvitation::remove(&pending_changes.stored)?;
         bail!("{why}");
     }
 }
@@ -156,15 +166,16 @@ fn is_alike(one: &change::Content, other: &change::Content) -> bool {
 
 /// Waits until the node has suggested the newcomer. An intruder in the node could name any suggestion, so it has to be like `example`.
 fn joined(
-    desk: &mut Desk<'_>,
+    pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,
     example: &change::Content,
 ) -> anyhow::Result<Entry> {
     loop {
-        let latest = PendingInvitation::load(&desk.stored)?.filter(|latest| latest.line == pending.line);
+        let latest =
+            PendingInvitation::load(&pending_changes.stored)?.filter(|latest| latest.line == pending.line);
         let latest = latest.context("the invitation was withdrawn, or the cluster has changed")?;
-        desk.stored.refresh(unix_now())?;
-        if let Some(entry) = latest.suggestion.and_then(|id| desk.board().entry(id)) {
+        pending_changes.stored.refresh(unix_now())?;
+        if let Some(entry) = latest.suggestion.and_then(|id| pending_changes.board().entry(id)) {
             ensure!(screen::is_open(entry), "the suggestion waits no more: {}", entry.state_text(unix_now()));
             ensure!(
                 is_alike(entry.content(), example),

@@ -10,37 +10,37 @@ use serde_json::{Value, json};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
-use super::desk::Desk;
+use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::Changes;
 use crate::terminal;
 
 /// Lists all suggestions for the node's lock, the oldest first.
 pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
-    let desk = Desk::open(&arguments.node)?;
-    let entries = desk.board().entries();
+    let pending_changes = PendingChanges::open(&arguments.node)?;
+    let entries = pending_changes.board().entries();
     if arguments.json {
-        let all: Vec<Value> = entries.iter().map(|entry| in_json(&desk, entry)).collect();
+        let all: Vec<Value> = entries.iter().map(|entry| in_json(&pending_changes, entry)).collect();
         terminal::say(&serde_json::to_string_pretty(&all)?)?;
     } else {
         let none = "There is no suggestion for this cluster lock. `phalanx suggest` makes one.";
         terminal::say(&if entries.is_empty() {
             none.to_owned()
         } else {
-            screen::table(desk.board(), &entries)
+            screen::table(pending_changes.board(), &entries)
         })?;
-        if let Some(pending) = PendingInvitation::unused(&desk.stored) {
+        if let Some(pending) = PendingInvitation::unused(&pending_changes.stored) {
             let until = utc_time(pending.expires.into());
             terminal::say(&format!(
                 "An invitation waits for its newcomer until {until}. `phalanx retract invitation` ends it."
             ))?;
         }
     }
-    desk.warn_unless_running();
+    pending_changes.warn_unless_running();
     Ok(ExitCode::SUCCESS)
 }
 
-fn in_json(desk: &Desk<'_>, entry: &Entry) -> Value {
+fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry) -> Value {
     let now = unix_now();
     let positions = |operators: BTreeSet<PeerIndex>| operators.iter().map(|one| one.0).collect::<Vec<_>>();
     let state = match entry.state(now) {
@@ -56,7 +56,7 @@ fn in_json(desk: &Desk<'_>, entry: &Entry) -> Value {
         "id": entry.id.hex(),
         "title": entry.content().title(),
         "state": state,
-        "waits_for_me": desk.board().waits_for_me(entry, now),
+        "waits_for_me": pending_changes.board().waits_for_me(entry, now),
         "author": entry.author.0,
         "created_s": entry.suggestion.created,
         "expires_s": entry.suggestion.expires,
@@ -65,7 +65,7 @@ fn in_json(desk: &Desk<'_>, entry: &Entry) -> Value {
         "declined": positions(entry.said(Kind::Decline)),
         "failed": positions(entry.said(Kind::Failure)),
         "missing": positions(entry.missing()),
-        "number": screen::is_open(entry).then(|| screen::number(&desk.lock, entry)),
+        "number": screen::is_open(entry).then(|| screen::number(&pending_changes.lock, entry)),
         "content": entry.content(),
     })
 }

@@ -12,7 +12,7 @@ use store::clock::unix_now;
 
 use super::builders;
 use super::consent::{self, Checked, Proposal};
-use super::desk::Desk;
+use super::pending_changes::PendingChanges;
 use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
@@ -25,47 +25,57 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Proposal<
         }
         Suggest::Builders { list, common } => {
             let builders = list.builders.iter().map(|named| named.0.0.clone()).collect();
-            checked(common, |desk| Ok(Content::Builders(builders::next_list(&desk.node.data(), builders))))
+            checked(common, |pending_changes| {
+                Ok(Content::Builders(builders::next_list(&pending_changes.node.data(), builders)))
+            })
         }
         Suggest::Exit { validators, common, .. } => exits(common, validators),
         Suggest::Validators { count, withdrawal_address, fee_recipient_address, common } => {
-            checked(common, |desk| more_validators(desk, *count, *withdrawal_address, *fee_recipient_address))
+            checked(common, |pending_changes| {
+                more_validators(pending_changes, *count, *withdrawal_address, *fee_recipient_address)
+            })
         }
         Suggest::NewShares(common) => checked(common, |_| Ok(Content::NewShares)),
         Suggest::ReplaceOperator { .. } | Suggest::AddOperator(_) => {
             bail!("a newcomer has to use an invitation first")
         }
         Suggest::ExitFiles(_) => bail!("exit files may need no new suggestion"),
-        Suggest::RemoveOperator { leaving, helping, common } => checked(common, |desk| {
-            Ok(fewer_operators(desk, &desk.numbers(leaving, common)?, &desk.numbers(helping, common)?))
+        Suggest::RemoveOperator { leaving, helping, common } => checked(common, |pending_changes| {
+            Ok(fewer_operators(
+                pending_changes,
+                &pending_changes.numbers(leaving, common)?,
+                &pending_changes.numbers(helping, common)?,
+            ))
         }),
     }
 }
 
 /// Nothing is stored before the operator has confirmed. The board's rules come first, since the other checks may take minutes.
 pub(super) fn submit<'a>(
-    desk: Desk<'a>,
+    pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
     content: Content,
-    check: impl FnOnce(&Desk<'_>, &Content) -> anyhow::Result<Checked>,
+    check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<Checked>,
 ) -> anyhow::Result<Proposal<'a>> {
-    desk.require_current_lock_for(&content)?;
-    let (mut draft, now) = (desk.board().clone(), unix_now());
+    pending_changes.require_current_lock_for(&content)?;
+    let (mut draft, now) = (pending_changes.board().clone(), unix_now());
     let suggestion = draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this")?;
     let entry = draft.entry(suggestion.id()).context("the suggestion is gone")?;
     draft.check_conflicts(entry.content(), Some(entry.id), now).context("cannot suggest this")?;
-    let checked = check(&desk, entry.content())?;
-    Ok(Proposal { desk, entry: entry.clone(), new: Some(suggestion), checked })
+    let checked = check(&pending_changes, entry.content())?;
+    Ok(Proposal { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
 }
 
 /// Drafts a change that its author checks exactly as the other operators will.
 fn checked(
     flags: &SuggestFlags,
-    content: impl FnOnce(&Desk<'_>) -> anyhow::Result<Content>,
+    content: impl FnOnce(&PendingChanges<'_>) -> anyhow::Result<Content>,
 ) -> anyhow::Result<Proposal<'_>> {
-    let desk = Desk::open(&flags.approver.node)?;
-    let content = content(&desk)?;
-    submit(desk, flags, content, |desk, content| Checked::of(desk, &flags.approver, content))
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let content = content(&pending_changes)?;
+    submit(pending_changes, flags, content, |pending_changes, content| {
+        Checked::of(pending_changes, &flags.approver, content)
+    })
 }
 
 fn fee_recipient<'a>(
@@ -79,15 +89,15 @@ fn fee_recipient<'a>(
         "there is nothing to change: add an address, --gas-limit or both"
     );
     ensure!(address != Some(Address::ZERO), "no one controls the zero address, so the fees would be lost");
-    let desk = Desk::open(&flags.approver.node)?;
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let has_index = named.iter().any(|one| matches!(one, Named::Index(_)));
-    let chain = has_index.then(|| consent::chain(&desk, &flags.approver)).transpose()?;
-    let keys: Vec<GroupKey> = keys(&desk, named, chain.as_ref())?.into_iter().collect();
-    let fees = Fees::read(desk.node, &desk.lock)?;
+    let chain = has_index.then(|| consent::chain(&pending_changes, &flags.approver)).transpose()?;
+    let keys: Vec<GroupKey> = keys(&pending_changes, named, chain.as_ref())?.into_iter().collect();
+    let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
     let change = fees.change(&keys, address, gas_limit)?;
     let review = fees.review(&change, address.is_some())?;
     fees.require_difference(&change)?;
-    let (positions, mut groups) = (positions(&desk), BTreeMap::<_, BTreeSet<u32>>::new());
+    let (positions, mut groups) = (positions(&pending_changes), BTreeMap::<_, BTreeSet<u32>>::new());
     for message in &change.messages {
         let group = groups.entry((message.fee_recipient, message.gas_limit)).or_default();
         group.extend(positions.get(&GroupKey(message.pubkey)));
@@ -99,27 +109,32 @@ fn fee_recipient<'a>(
     };
     let timestamp = change.messages.iter().map(|message| message.timestamp).max().unwrap_or_default();
     let content = Content::Fees { timestamp, groups: groups.into_iter().map(group).collect() };
-    submit(desk, flags, content, |desk, content| Checked::of_fees(desk, &flags.approver, content, review))
+    submit(pending_changes, flags, content, |pending_changes, content| {
+        Checked::of_fees(pending_changes, &flags.approver, content, review)
+    })
 }
 
 /// Without names, all validators that can exit.
 fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Proposal<'a>> {
-    let desk = Desk::open(&flags.approver.node)?;
-    let chain = consent::chain(&desk, &flags.approver)?;
-    let (keys, positions) = (keys(&desk, named, Some(&chain))?, positions(&desk));
-    let able = exit::able(&desk.lock, &chain, |key| named.is_empty() || keys.contains(key), false)?;
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let chain = consent::chain(&pending_changes, &flags.approver)?;
+    let (keys, positions) = (keys(&pending_changes, named, Some(&chain))?, positions(&pending_changes));
+    let able =
+        exit::able(&pending_changes.lock, &chain, |key| named.is_empty() || keys.contains(key), false)?;
     let validators =
         able.iter().map(|(key, index)| Exiting { position: positions[key], index: *index }).collect();
     let content = Content::Exit { epoch: chain.epoch(), validators };
-    submit(desk, flags, content, |desk, content| Checked::of_exits(desk, &flags.approver, content, chain))
+    submit(pending_changes, flags, content, |pending_changes, content| {
+        Checked::of_exits(pending_changes, &flags.approver, content, chain)
+    })
 }
 
 pub(super) fn keys(
-    desk: &Desk<'_>,
+    pending_changes: &PendingChanges<'_>,
     named: &[Named],
     chain: Option<&ChainView>,
 ) -> anyhow::Result<BTreeSet<GroupKey>> {
-    let positions = positions(desk);
+    let positions = positions(pending_changes);
     let key = |named: &Named| match *named {
         Named::Key(key) if positions.contains_key(&key) => Ok(key),
         Named::Key(key) => {
@@ -135,12 +150,12 @@ pub(super) fn keys(
     named.iter().map(key).collect()
 }
 
-pub(super) fn positions(desk: &Desk<'_>) -> BTreeMap<GroupKey, u32> {
-    desk.lock.validators.iter().map(|validator| validator.group_key).zip(0..).collect()
+pub(super) fn positions(pending_changes: &PendingChanges<'_>) -> BTreeMap<GroupKey, u32> {
+    pending_changes.lock.validators.iter().map(|validator| validator.group_key).zip(0..).collect()
 }
 
 fn more_validators(
-    desk: &Desk<'_>,
+    pending_changes: &PendingChanges<'_>,
     count: u32,
     withdrawal: Option<Address>,
     fee_recipient: Option<Address>,
@@ -148,12 +163,12 @@ fn more_validators(
     if let Some((withdrawal, fee_recipient)) = withdrawal.zip(fee_recipient) {
         return Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]));
     }
-    let fees = Fees::read(desk.node, &desk.lock)?;
+    let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
     let pair = |(position, validator): (usize, &cluster::Validator)| {
-        let withdrawal = desk.lock.definition.addresses_of(position)?.withdrawal.address()?;
+        let withdrawal = pending_changes.lock.definition.addresses_of(position)?.withdrawal.address()?;
         Some((withdrawal, fees.holding().get(&validator.group_key)?.fee_recipient))
     };
-    let mut pairs: BTreeSet<_> = desk.lock.validators.iter().enumerate().map(pair).collect();
+    let mut pairs: BTreeSet<_> = pending_changes.lock.validators.iter().enumerate().map(pair).collect();
     let only = pairs.pop_first().flatten().filter(|_| pairs.is_empty()).context(
         "the cluster's validators have different addresses, so name those of the new ones with --withdrawal-address and \
          --fee-recipient-address",
@@ -169,8 +184,8 @@ fn more_validators(
 }
 
 /// If leaving operators have to help and none is named, this one is the first: its node is known to work.
-fn fewer_operators(desk: &Desk<'_>, leaving: &[u8], helping: &[u8]) -> Content {
-    let (definition, me) = (&desk.lock.definition, desk.board().me().0);
+fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
+    let (definition, me) = (&pending_changes.lock.definition, pending_changes.board().me().0);
     let remaining = definition.operators.len().saturating_sub(leaving.len());
     let mut helping = helping.to_vec();
     if helping.is_empty() {

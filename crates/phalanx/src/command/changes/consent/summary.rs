@@ -37,7 +37,7 @@ impl Consequence {
 impl Proposal<'_> {
     pub(in crate::command) fn summary(&self) -> anyhow::Result<Summary> {
         let nicknames = Nicknames::new(self.checked.operators.clone());
-        let (lock, content) = (&self.desk.lock, self.entry.content());
+        let (lock, content) = (&self.pending_changes.lock, self.entry.content());
         let mut consequences = Vec::new();
         if self.new.is_none() {
             let author = nicknames.person(self.entry.author.0.into());
@@ -63,7 +63,7 @@ impl Proposal<'_> {
             }
         }
         lines.extend(self.checked.notes.clone());
-        warnings.extend(screen::conflicts(self.desk.board(), &self.entry));
+        warnings.extend(screen::conflicts(self.pending_changes.board(), &self.entry));
         lines.extend(warnings.iter().map(|warning| format!("warning: {}", nicknames.apply(warning))));
         consequences.extend(lines.into_iter().map(Consequence::of_cluster));
         Ok(Summary { kind: kind(content), consequences })
@@ -99,7 +99,7 @@ impl Proposal<'_> {
 
     /// Who leaves and who joins, and what that does to the threshold.
     fn for_operators(&self, nicknames: &Nicknames, after: &Definition) -> Vec<String> {
-        let (lock, content) = (&self.desk.lock, self.entry.content());
+        let (lock, content) = (&self.pending_changes.lock, self.entry.content());
         let mut lines = Vec::new();
         for position in (0..=u8::MAX).take(lock.definition.operators.len()) {
             if content.removes(PeerIndex(position)) {

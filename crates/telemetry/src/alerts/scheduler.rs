@@ -72,7 +72,7 @@ struct Course {
 
 /// Times are Unix seconds.
 #[derive(Debug)]
-pub(super) struct Teller {
+pub(super) struct AlertScheduler {
     memory: Memory,
     courses: BTreeMap<String, Course>,
     /// Since when there is something to tell.
@@ -81,12 +81,12 @@ pub(super) struct Teller {
     refilled_at: u64,
 }
 
-impl Teller {
-    pub(super) fn new(memory: Option<Memory>, now: u64) -> Teller {
+impl AlertScheduler {
+    pub(super) fn new(memory: Option<Memory>, now: u64) -> AlertScheduler {
         let memory = memory.unwrap_or(Memory { since: now, ..Memory::default() });
         let course = || Course { last_seen: now, last_possible: now, ..Course::default() };
         let courses = memory.troubles.keys().map(|key| (key.clone(), course())).collect();
-        Teller { memory, courses, due_since: None, refilled_at: now }
+        AlertScheduler { memory, courses, due_since: None, refilled_at: now }
     }
 
     pub(super) fn memory(&self) -> &Memory {

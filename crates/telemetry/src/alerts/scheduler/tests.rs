@@ -21,7 +21,7 @@ const NOTHING: [&str; 0] = [];
 
 /// A node of a healthy cluster of four. Slots have 12 seconds, and epochs 8 slots.
 struct Node {
-    teller: Teller,
+    scheduler: AlertScheduler,
     now: u64,
     started: u64,
     blind_until: Slot,
@@ -39,7 +39,7 @@ struct Node {
 impl Node {
     fn new() -> Node {
         Node {
-            teller: Teller::new(None, START),
+            scheduler: AlertScheduler::new(None, START),
             now: START,
             started: 0,
             blind_until: Slot(0),
@@ -81,7 +81,7 @@ impl Node {
                 own_exits: self.own_exits.clone(),
             });
             self.blind_until = situation.blind_until;
-            self.messages.extend(self.teller.step(self.now, &situation));
+            self.messages.extend(self.scheduler.step(self.now, &situation));
         }
         let titles = |message: &Message| {
             Vec::from_iter(message.alerts().iter().map(|alert| &alert.title[..])).join(" + ")
@@ -94,8 +94,9 @@ impl Node {
     }
 
     fn restart(&mut self) {
-        let stored = serde_json::to_string(self.teller.memory()).expect("JSON");
-        (self.teller, self.started) = (Teller::new(serde_json::from_str(&stored).ok(), self.now), self.now);
+        let stored = serde_json::to_string(self.scheduler.memory()).expect("JSON");
+        (self.scheduler, self.started) =
+            (AlertScheduler::new(serde_json::from_str(&stored).ok(), self.now), self.now);
     }
 
     fn last_text(&self) -> String {
@@ -280,7 +281,7 @@ fn a_storm_of_news_stays_within_the_daily_limit_loses_nothing_and_delays_no_stan
 #[test]
 fn a_node_that_waits_for_its_only_beacon_node_says_so_once() {
     let mut node = Node::new();
-    let waited = (START..START + 60).filter_map(|now| node.teller.step(now, &Situation::starting(false)));
+    let waited = (START..START + 60).filter_map(|now| node.scheduler.step(now, &Situation::starting(false)));
     let texts: Vec<String> =
         waited.map(|message| format!("{}\n{}", message.title(), message.text("me"))).collect();
     assert_eq!(
@@ -383,7 +384,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
     assert_eq!(node.run(4_000), ["A backup is due"]);
     node.backup_due = None;
     assert_eq!(node.run(600), NOTHING);
-    assert!(node.teller.memory().troubles.is_empty());
+    assert!(node.scheduler.memory().troubles.is_empty());
 }
 
 /// What is told within a minute after the validators have reached these stages.

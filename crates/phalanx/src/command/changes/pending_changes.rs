@@ -33,7 +33,7 @@ const NOT_RUNNING: &str =
     "This operator's node does not run, so it neither gets nor passes on suggestions and answers: start it";
 
 /// A node with its suggestions.
-pub(super) struct Desk<'a> {
+pub(super) struct PendingChanges<'a> {
     pub(super) node: &'a NodeFiles,
     pub(super) lock: Arc<Lock>,
     pub(super) key: NodeKey,
@@ -41,12 +41,12 @@ pub(super) struct Desk<'a> {
     pub(super) runtime: Runtime,
 }
 
-impl<'a> Desk<'a> {
-    pub(super) fn open(node: &'a NodeFiles) -> anyhow::Result<Desk<'a>> {
+impl<'a> PendingChanges<'a> {
+    pub(super) fn open(node: &'a NodeFiles) -> anyhow::Result<PendingChanges<'a>> {
         let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
         ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
         let stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
-        Ok(Desk { node, lock, key, stored, runtime: runtime()? })
+        Ok(PendingChanges { node, lock, key, stored, runtime: runtime()? })
     }
 
     pub(super) fn board(&self) -> &Board {

@@ -26,7 +26,7 @@ const SETTLING: Duration = Duration::from_secs(12);
 /// How often a node without peers asks for its home's address. The first time is one pause after it has lost them.
 const BETWEEN_QUESTIONS: Duration = Duration::from_secs(8);
 
-pub(crate) struct Whereabouts {
+pub(crate) struct AddressDiscovery {
     pub(crate) host: Host,
     pub(crate) me: PeerIndex,
     pub(crate) peers: Vec<PeerConfig>,
@@ -54,7 +54,7 @@ impl SoleWays {
     }
 }
 
-impl Whereabouts {
+impl AddressDiscovery {
     /// Runs until the task is aborted.
     pub(crate) async fn keep(self) {
         let (carrier, data) = (self.host.carrier(), &self.config.data);

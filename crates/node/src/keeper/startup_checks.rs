@@ -10,7 +10,7 @@ use crate::{Config, Error};
 
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Caution {
+pub(crate) struct StartupChecks {
     /// Whether the rollback check is skipped.
     pub(crate) trusts_ledger: bool,
     /// The length of the doppelganger check in epochs, or zero for no check.
@@ -18,7 +18,7 @@ pub(crate) struct Caution {
     pub(crate) is_restored: bool,
 }
 
-impl Caution {
+impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
     /// `is_unused` means that no process can have used the key shares yet.
@@ -27,7 +27,7 @@ impl Caution {
         spec: &Spec,
         has_new_shares: bool,
         is_unused: bool,
-    ) -> Result<Caution, Error> {
+    ) -> Result<StartupChecks, Error> {
         let precautions = Precautions::of(
             config.data.node_state(),
             Circumstances {
@@ -44,7 +44,7 @@ impl Caution {
             );
         }
         let runs_check = set_up_doppelganger_check(config, spec, precautions)?;
-        Ok(Caution {
+        Ok(StartupChecks {
             trusts_ledger: precautions.trusts_ledger,
             doppelganger_epochs: if runs_check { config.doppelganger_epochs } else { 0 },
             is_restored: precautions.is_restored,
