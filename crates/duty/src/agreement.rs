@@ -1,8 +1,8 @@
 //! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
 
 mod inquiry;
-mod patience;
 mod requests;
+mod round_timeout;
 mod rules;
 mod values;
 
@@ -17,9 +17,9 @@ use crate::window::Window;
 use crate::{BlockPosition, BlockStatus, Content, Duty, Reason, Value};
 
 pub(crate) use self::inquiry::Inquiry;
-use self::patience::Patience;
 use self::requests::ValueRequests;
 pub(crate) use self::requests::{Reply, Search};
+use self::round_timeout::RoundTimeout;
 pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
@@ -57,7 +57,7 @@ pub(crate) struct Agreement {
     pub(crate) refused: Option<(Reason, Refusal)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
-    pub(crate) patience: Patience,
+    pub(crate) round_timeout: RoundTimeout,
     /// The own value that this node has put to the vote in round 1.
     pub(crate) own_vote: Option<Hash>,
     /// Whether this node has sent a message whose values it lacked, which old peers therefore did not get.
@@ -136,7 +136,7 @@ impl Agreement {
             refused: None,
             values: ValueStore::new(config.peers),
             requests: ValueRequests::default(),
-            patience: Patience::new(qbft::faults(config.peers), doublings),
+            round_timeout: RoundTimeout::new(qbft::faults(config.peers), doublings),
             own_vote: None,
             owes_old_peers: false,
             may_skip: protocol == Protocol::Fast,
@@ -232,7 +232,7 @@ impl Agreement {
     /// Whether this is round 1, or a round that was reached by skipping within the time of round 1.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
-            || (self.patience.is_on && now < self.config.timer.deadline(Round::FIRST, false))
+            || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
     }
 
     /// The block that this node would propose in place of a leader's.

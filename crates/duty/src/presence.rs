@@ -180,13 +180,13 @@ impl Presence {
     }
 
     /// How long a round may take before this node first asks to skip it.
-    pub(crate) fn patience_ns(&self, now: Time) -> i64 {
-        patience_ns(self.round_trip_ns(now))
+    pub(crate) fn round_timeout_ns(&self, now: Time) -> i64 {
+        round_timeout_ns(self.round_trip_ns(now))
     }
 
     /// Whether even the nearest quorum is too far for the rounds of the wire's timer.
     pub(crate) fn has_slow_lines(&self, now: Time) -> bool {
-        self.patience_ns(now) > SLOW_ROUND_NS
+        self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
 
     /// The peers that say so of themselves.
@@ -196,13 +196,13 @@ impl Presence {
 
     /// The patience for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
     /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the patience above a second.
-    pub(crate) fn block_patience_ns(&self, now: Time) -> i64 {
-        patience_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
+    pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
+        round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }
 
     /// The longest that a round can need for its messages, whichever peers its quorum has.
     pub(crate) fn longest_round_ns(&self, now: Time) -> i64 {
-        patience_ns(self.farthest_ns(now))
+        round_timeout_ns(self.farthest_ns(now))
     }
 
     /// The round trip to the farthest peer whose statuses arrive.
@@ -220,7 +220,7 @@ impl Presence {
 }
 
 /// A round needs two round trips; the rest is for checking the value.
-fn patience_ns(round_trip_ns: i64) -> i64 {
+fn round_timeout_ns(round_trip_ns: i64) -> i64 {
     3 * round_trip_ns + 100_000_000
 }
 
@@ -303,19 +303,19 @@ mod tests {
     }
 
     #[test]
-    fn patience_follows_the_nearest_quorum_and_for_a_block_the_farthest_peer_up_to_a_second() {
-        let patience_ms = |round_trips: [i64; 3]| {
+    fn round_timeout_follows_the_nearest_quorum_and_for_a_block_the_farthest_peer_up_to_a_second() {
+        let round_timeout_ms = |round_trips: [i64; 3]| {
             let mut presence = hearing(3);
             for (peer, ms) in (1..).zip(round_trips) {
                 presence.hear(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
             }
-            [Presence::patience_ns, Presence::block_patience_ns, Presence::longest_round_ns]
-                .map(|patience_ns| patience_ns(&presence, at(0)) / 1_000_000)
+            [Presence::round_timeout_ns, Presence::block_round_timeout_ns, Presence::longest_round_ns]
+                .map(|round_timeout_ns| round_timeout_ns(&presence, at(0)) / 1_000_000)
         };
-        assert_eq!(patience_ms([10, 50, 200]), [250, 700, 700]);
-        assert_eq!(patience_ms([10, 50, 2_000]), [250, 1_000, 6_100]);
-        assert_eq!([[3_000; 3], [9_000; 3]].map(patience_ms), [[9_100; 3]; 2]);
-        assert_eq!(patience_ms([-5; 3]), [1_000; 3], "nothing is measured");
+        assert_eq!(round_timeout_ms([10, 50, 200]), [250, 700, 700]);
+        assert_eq!(round_timeout_ms([10, 50, 2_000]), [250, 1_000, 6_100]);
+        assert_eq!([[3_000; 3], [9_000; 3]].map(round_timeout_ms), [[9_100; 3]; 2]);
+        assert_eq!(round_timeout_ms([-5; 3]), [1_000; 3], "nothing is measured");
     }
 
     #[test]

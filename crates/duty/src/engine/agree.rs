@@ -166,7 +166,7 @@ impl Engine {
                 if matches!(duty.kind, DutyKind::InfoSync | DutyKind::PayloadAttestation)
                     && agreement.started == Some(now) => {}
             qbft::Output::RoundTimedOut { round, leader, missing } => {
-                self.agreement(duty).patience.outlast_round();
+                self.agreement(duty).round_timeout.outlast_round();
                 out.push(Output::Notice(Notice::RoundTimeout { duty, round, leader, missing }));
             }
             qbft::Output::Fault(qbft::Fault { peer, kind }) => {
@@ -316,7 +316,7 @@ impl Engine {
         self.note_time(duty, |times| &mut times.decided);
         self.duties.state(duty).is_decided_while_ailing = self.beacon.local.are_all_ailing();
         self.report_withheld_values(duty, value, out);
-        self.remember_patience(duty, round);
+        self.remember_round_timeout(duty, round);
         if duty.kind == DutyKind::Proposer {
             out.extend(self.count_block(duty, value).map(Notice::SkewedShare).map(Output::Notice));
             let author = self.agreement(duty).values.author(&value);

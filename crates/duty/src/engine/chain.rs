@@ -53,7 +53,7 @@ impl Engine {
             let is_outdated =
                 |own: AttestationData| own.slot == head.slot && own.beacon_block_root != head.root;
             if has_outdated_target
-                || (agreement.patience.is_on && agreement.own.attestation.is_some_and(is_outdated))
+                || (agreement.round_timeout.is_on && agreement.own.attestation.is_some_and(is_outdated))
             {
                 agreement.ask_again(now);
             }

@@ -30,7 +30,7 @@ impl Engine {
             return;
         }
         if self.is_fast() {
-            self.agreement(duty).patience.is_on = true;
+            self.agreement(duty).round_timeout.is_on = true;
             self.prepare_own_value(duty, out);
         }
         self.fit_timer(duty, out);
@@ -50,8 +50,8 @@ impl Engine {
     /// A node also follows f + 1 peers with slow lines. No quorum lacks all of them, and alone it would run ahead of their rounds.
     fn fit_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.voting(duty) else { return };
-        let patience_ns = agreement.patience.length_ns(self.patience_with_lines_ns(duty));
-        let needs_it = patience_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS;
+        let round_timeout_ns = agreement.round_timeout.length_ns(self.round_timeout_with_lines_ns(duty));
+        let needs_it = round_timeout_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS;
         let peers_need_it = self.presence.with_slow_lines(self.now).count() > qbft::faults(self.config.peers);
         let is_slow = (needs_it || peers_need_it) && self.is_fast();
         if is_slow != agreement.instance.has_slow_timer() {
@@ -80,12 +80,13 @@ impl Engine {
     /// Asks the peers to skip the current round if it is hopeless or has taken too long, and otherwise plans when to look again.
     fn skip_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        if self.voting(duty).is_none_or(|agreement| !agreement.patience.is_on) {
+        if self.voting(duty).is_none_or(|agreement| !agreement.round_timeout.is_on) {
             return;
         }
         let agreement = self.agreement(duty);
-        let since = agreement.patience.unchanged_since(agreement.round, agreement.instance.proposal(), now);
-        agreement.patience.check_at = None;
+        let since =
+            agreement.round_timeout.unchanged_since(agreement.round, agreement.instance.proposal(), now);
+        agreement.round_timeout.check_at = None;
         let Some(agreement) = self.voting(duty).filter(|agreement| agreement.instance.wish().is_none())
         else {
             return;
@@ -94,14 +95,14 @@ impl Engine {
         // Hopeless rounds pass within a round trip. They are limited, or an instance that cannot decide would send messages without end.
         let may_hurry = round.number() <= 2 * self.config.peers as u64;
         let hopeless = self.why_hopeless(duty, agreement).filter(|_| may_hurry);
-        let cause = match (hopeless, self.patience_ends(duty, agreement, since)) {
+        let cause = match (hopeless, self.round_timeout_ends(duty, agreement, since)) {
             (Some(cause), _) => cause,
             (None, Some(end)) if end <= now => SkipCause::PatienceOver,
-            (None, end) => return self.agreement(duty).patience.check_at = end,
+            (None, end) => return self.agreement(duty).round_timeout.check_at = end,
         };
         let Some(target) = self.next_present_round(duty, agreement) else { return };
         if cause == SkipCause::PatienceOver {
-            self.agreement(duty).patience.run_out();
+            self.agreement(duty).round_timeout.run_out();
         }
         out.push(Output::Notice(Notice::SkipAsked { duty, round, leader, cause }));
         self.drive(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
@@ -109,11 +110,12 @@ impl Engine {
 
     /// When this node's patience with the current round ends, which has not changed `since`. It does not begin before the local beacon node
     /// has answered, since the leader's beacon node is probably no faster.
-    fn patience_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
-        let begins = self.patience_begins(duty, agreement, since)?;
-        let ends = Time(
-            begins.0.saturating_add(agreement.patience.length_ns(self.first_patience_ns(duty, agreement))),
-        );
+    fn round_timeout_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
+        let begins = self.round_timeout_begins(duty, agreement, since)?;
+        let ends =
+            Time(begins.0.saturating_add(
+                agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement)),
+            ));
         if duty.kind != DutyKind::Proposer {
             return Some(ends);
         }
@@ -124,33 +126,33 @@ impl Engine {
         )
     }
 
-    fn patience_begins(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
+    fn round_timeout_begins(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         Some(since.max(self.window.due(duty)).max(agreement.own.answered_at?))
     }
 
     /// The patience before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not
     /// show: a full block would otherwise be skipped while it travels, and so would the next leader's.
-    fn first_patience_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
+    fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
-        self.patience_with_lines_ns(duty).saturating_add(sent.saturating_mul(BYTE_NS))
+        self.round_timeout_with_lines_ns(duty).saturating_add(sent.saturating_mul(BYTE_NS))
     }
 
-    fn patience_with_lines_ns(&self, duty: Duty) -> i64 {
+    fn round_timeout_with_lines_ns(&self, duty: Duty) -> i64 {
         match duty.kind {
-            DutyKind::Proposer => self.presence.block_patience_ns(self.now),
-            _ => self.presence.patience_ns(self.now),
+            DutyKind::Proposer => self.presence.block_round_timeout_ns(self.now),
+            _ => self.presence.round_timeout_ns(self.now),
         }
     }
 
     /// Keeps for the next instance of this kind how much patience the deciding round has needed.
-    pub(super) fn remember_patience(&mut self, duty: Duty, decided: Round) {
+    pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
-        let since = agreement.patience.waiting_since(decided);
-        if let Some(began) = since.and_then(|since| self.patience_begins(duty, agreement, since)) {
+        let since = agreement.round_timeout.waiting_since(decided);
+        if let Some(began) = since.and_then(|since| self.round_timeout_begins(duty, agreement, since)) {
             let (first_ns, took_ns) =
-                (self.first_patience_ns(duty, agreement), self.now.0.saturating_sub(began.0));
-            self.doublings.insert(duty.kind, agreement.patience.to_remember(first_ns, took_ns));
+                (self.first_round_timeout_ns(duty, agreement), self.now.0.saturating_sub(began.0));
+            self.doublings.insert(duty.kind, agreement.round_timeout.to_remember(first_ns, took_ns));
         }
     }
 

@@ -35,8 +35,9 @@ impl Engine {
             let head = chosen.filter(|_| self.now <= self.last_moment(duty)).unwrap_or(root);
             return out.push(Output::Answer { request, answer: Answer::SyncHead(head) });
         }
-        let patient_until =
-            Time(self.now.max(self.window.due(duty)).0.saturating_add(self.presence.patience_ns(self.now)));
+        let patient_until = Time(
+            self.now.max(self.window.due(duty)).0.saturating_add(self.presence.round_timeout_ns(self.now)),
+        );
         if self.duties.state(duty).sync_heads.patient_until.is_none() {
             self.duties.state(duty).sync_heads.patient_until = Some(patient_until);
             self.claim_sync_head(duty, root, out);

@@ -54,7 +54,7 @@ impl Engine {
         let now = self.now;
         // A block takes its time on the peer's uplink, and a second copy would only delay the first.
         let again_at = match duty.kind {
-            DutyKind::Proposer => Time(now.0.saturating_add(self.presence.patience_ns(now))),
+            DutyKind::Proposer => Time(now.0.saturating_add(self.presence.round_timeout_ns(now))),
             _ => self.after_a_round_trip(),
         };
         let senders = self.agreement(duty).values.senders(&hash);

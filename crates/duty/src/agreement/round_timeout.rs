@@ -7,7 +7,7 @@ const MOST_DOUBLINGS: u32 = 10;
 
 /// One node's patience with the rounds of one instance.
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct RoundTimeout {
     /// Whether this node asks to skip rounds. Once it does, it goes on doing so in this instance: after skipped rounds the timer of the
     /// wire is far away, and a peer that begins to pose as an old one must not be able to leave the cluster to it.
     pub(crate) is_on: bool,
@@ -23,10 +23,10 @@ pub(crate) struct Patience {
     leaders: u32,
 }
 
-impl Patience {
-    pub(crate) fn new(faults: usize, remembered: u32) -> Patience {
+impl RoundTimeout {
+    pub(crate) fn new(faults: usize, remembered: u32) -> RoundTimeout {
         let leaders = u32::try_from(faults).unwrap_or(u32::MAX).saturating_add(1);
-        Patience { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
+        RoundTimeout { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
     }
 
     /// Since when the instance has been in this round with this proposal. A proposal renews the patience, so that a leader which was a
@@ -76,11 +76,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patience_doubles_after_f_plus_one_rounds_up_to_a_limit() {
-        let mut patience = Patience::new(2, 0);
+    fn round_timeout_doubles_after_f_plus_one_rounds_up_to_a_limit() {
+        let mut round_timeout = RoundTimeout::new(2, 0);
         let mut next = || {
-            let length = patience.length_ns(1);
-            patience.run_out();
+            let length = round_timeout.length_ns(1);
+            round_timeout.run_out();
             length
         };
         assert_eq!([(); 7].map(|()| next()), [1, 1, 1, 2, 2, 2, 4]);
@@ -88,12 +88,12 @@ mod tests {
     }
 
     #[test]
-    fn a_new_round_and_a_proposal_each_renew_patience() {
-        let (mut patience, first, value) = (Patience::new(1, 0), Round::FIRST, Some(Hash([1; 32])));
+    fn a_new_round_and_a_proposal_each_renew_round_timeout() {
+        let (mut round_timeout, first, value) = (RoundTimeout::new(1, 0), Round::FIRST, Some(Hash([1; 32])));
         let states = [(first, None), (first, None), (first, value), (first, value), (first.next(), None)];
         let since = (0..)
             .zip(states)
-            .map(|(now, (round, value))| patience.unchanged_since(round, value, Time(now)).0);
+            .map(|(now, (round, value))| round_timeout.unchanged_since(round, value, Time(now)).0);
         assert_eq!(since.collect::<Vec<_>>(), [0, 0, 2, 2, 4]);
     }
 
@@ -109,9 +109,13 @@ mod tests {
             (3, 0, 1, 2),
             (3, 0, 800, 3),
         ] {
-            let mut patience = Patience::new(1, remembered);
-            (0..exhausted).for_each(|_| patience.run_out());
-            assert_eq!(patience.to_remember(100, took_ns), expected, "{remembered} {exhausted} {took_ns}");
+            let mut round_timeout = RoundTimeout::new(1, remembered);
+            (0..exhausted).for_each(|_| round_timeout.run_out());
+            assert_eq!(
+                round_timeout.to_remember(100, took_ns),
+                expected,
+                "{remembered} {exhausted} {took_ns}"
+            );
         }
     }
 }
