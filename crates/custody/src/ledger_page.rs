@@ -4,7 +4,7 @@ use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 use slashing::{
-    Handover, Ledger, SignedAttestation, SignedBlock, Store, ValidatorHistory, VoteMark, Watermark,
+    AttestationEpochs, Handover, Ledger, SignedAttestation, SignedBlock, Store, ValidatorHistory, Watermark,
 };
 
 /// The number of validators per page.
@@ -66,7 +66,7 @@ pub fn watermark(history: &ValidatorHistory) -> Watermark {
     let source = attestations().map(|attestation| attestation.source_epoch).max();
     let target = attestations().map(|attestation| attestation.target_epoch).max();
     Watermark {
-        vote: source.zip(target).map(|(source, target)| VoteMark { source, target }),
+        vote: source.zip(target).map(|(source, target)| AttestationEpochs { source, target }),
         block: history.signed_blocks.iter().map(|block| block.slot).max(),
     }
 }
@@ -74,7 +74,7 @@ pub fn watermark(history: &ValidatorHistory) -> Watermark {
 /// Reduces a history to its highest source epoch, target epoch and slot.
 fn highest(history: &ValidatorHistory) -> ValidatorHistory {
     let Watermark { vote, block } = watermark(history);
-    let attestation = |VoteMark { source, target }| SignedAttestation {
+    let attestation = |AttestationEpochs { source, target }| SignedAttestation {
         source_epoch: source,
         target_epoch: target,
         signing_root: None,

@@ -10,8 +10,8 @@ use std::time::{Instant, SystemTime};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use slashing::{
-    Behind, Error, FormerSignatures, Handover, Inherited, Ledger, Permit, Present, Refusal, Request, Store,
-    VoteMark, Watermark,
+    AttestationEpochs, Behind, Error, FormerSignatures, Handover, Inherited, Ledger, Permit, Present,
+    Refusal, Request, Store, Watermark,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -299,7 +299,7 @@ fn within_reach(mark: Watermark, present: Present) -> Watermark {
         Slot(present.slot.0.saturating_add(present.slots_per_epoch)),
         present.slots_per_epoch,
     );
-    let vote = |vote: VoteMark| VoteMark {
+    let vote = |vote: AttestationEpochs| AttestationEpochs {
         source: vote.source.min(reach.last_target()),
         target: vote.target.min(reach.last_target()),
     };

@@ -20,7 +20,7 @@ pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
 /// How long one of several beacon nodes may take for its attestation data. It keeps its vote meanwhile, so that a quick one cannot outvote
 /// a slow one, and a chain without finality can make a beacon node take many seconds.
-pub const VOTE_PATIENCE_MS: i64 = 30_000;
+pub const CHECKPOINTS_TIMEOUT_MS: i64 = 30_000;
 
 /// How long after the first block, aggregate or contribution the responses of other beacon nodes are waited for.
 pub const GRACE_MS: i64 = 100;

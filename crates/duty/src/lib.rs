@@ -104,7 +104,7 @@ pub use rollback::trust::{StartCheck, TrustReason};
 pub use rollback::{
     InstanceId, PeerMemory, PeerWatermarks, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
-pub use slashing::{VoteMark, Watermark};
+pub use slashing::{AttestationEpochs, Watermark};
 pub use value::{
     AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
     PayloadAttestationSet, Value,

@@ -33,12 +33,12 @@ pub enum Output {
         what: Fetch,
         /// The latest head that was announced, by `source` if that is set, for the functions of [`crate::chain`].
         head: Option<Head>,
-        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::VOTE_PATIENCE_MS`]. With `None` the
+        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`]. With `None` the
         /// beacon nodes are asked by their ranks.
         source: Option<BeaconNodeId>,
     },
     /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `Surveyed`. With several beacon
-    /// nodes the response is waited for as long as [`crate::chain::VOTE_PATIENCE_MS`].
+    /// nodes the response is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
     Survey {
         /// The beacon node.
         source: BeaconNodeId,

@@ -16,7 +16,7 @@ use eth::{
     SignedAggregateAndProof, SignedContributionAndProof, SignedProposal,
 };
 use qbft::{Hash, PeerIndex};
-use slashing::{Behind, Refusal, VoteMark, Watermark};
+use slashing::{AttestationEpochs, Behind, Refusal, Watermark};
 use wire::charon::Codec;
 use wire::phalanx::{
     decode_watermark_query, decode_watermark_reply, encode_watermark_query, encode_watermark_reply,
@@ -373,7 +373,7 @@ fn mark(mark: Watermark) -> Mark {
 
 fn one_behind((key, ledger, seen): (PublicKeyBytes, Mark, Mark)) -> Behind {
     let watermark = |(vote, block): Mark| Watermark {
-        vote: vote.map(|(source, target)| VoteMark { source, target }),
+        vote: vote.map(|(source, target)| AttestationEpochs { source, target }),
         block,
     };
     Behind { key: GroupKey(key), ledger: watermark(ledger), seen: watermark(seen) }

@@ -135,9 +135,9 @@ fn failed(why: impl Into<String>) -> Error {
 
 /// The definition that follows from the terms and all nodes.
 fn definition(terms: &Terms, members: &[Member]) -> Result<Definition, Error> {
-    let records = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
-    let records = records.collect::<Result<Vec<_>, String>>().map_err(failed)?;
-    terms.definition(&records).map_err(|why| failed(format!("the nodes cannot form this cluster: {why}")))
+    let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
+    let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;
+    terms.definition(&enrs).map_err(|why| failed(format!("the nodes cannot form this cluster: {why}")))
 }
 
 /// Where the others are. The addresses are filtered here too, because the first operator's node may have kept others.

@@ -2,7 +2,7 @@
 
 use eth::{Epoch, Slot};
 
-use crate::{Signable, VoteMark, Watermark};
+use crate::{AttestationEpochs, Signable, Watermark};
 
 /// The highest slot and epochs that a node's earlier processes can have signed by a given moment. The bound follows from the time alone, so
 /// it also holds if the ledger was lost or restored.
@@ -50,7 +50,7 @@ impl FormerSignatures {
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // The source floor stays at 0. A higher source floor would refuse all attestations while the chain does not finalize.
-        let vote = VoteMark { source: Epoch(0), target: self.last_target() };
+        let vote = AttestationEpochs { source: Epoch(0), target: self.last_target() };
         let mut floor = Watermark { vote: None, block: None };
         if is_epoch_over {
             floor.vote = Some(vote);
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn floors_are_stored_when_they_cost_nothing() {
         let former = FormerSignatures::by(Slot(41), 8);
-        let vote = Some(VoteMark { source: Epoch(0), target: Epoch(5) });
+        let vote = Some(AttestationEpochs { source: Epoch(0), target: Epoch(5) });
         for (present, expected) in [
             (42, Watermark::default()),
             (43, Watermark { vote: None, block: Some(Slot(42)) }),

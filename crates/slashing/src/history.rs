@@ -30,12 +30,12 @@ pub(crate) enum Novelty {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     floor: Floor,
-    votes: Vec<Vote>,
+    votes: Vec<SignedAttestation>,
     blocks: Vec<Proposal>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Vote {
+struct SignedAttestation {
     target: Epoch,
     source: Epoch,
     signing_root: Option<Root>,
@@ -52,14 +52,14 @@ impl History {
     pub(crate) fn judge(&self, what: Signable, signing_root: Root) -> Result<Novelty, Refusal> {
         match what {
             Signable::Attestation { source, target } => {
-                self.judge_vote(Vote { target, source, signing_root: Some(signing_root) })
+                self.judge_vote(SignedAttestation { target, source, signing_root: Some(signing_root) })
             }
             Signable::Block { slot } => self.judge_block(Proposal { slot, signing_root: Some(signing_root) }),
         }
     }
 
     /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
-    fn judge_vote(&self, vote: Vote) -> Result<Novelty, Refusal> {
+    fn judge_vote(&self, vote: SignedAttestation) -> Result<Novelty, Refusal> {
         reachable(vote.source.0)?;
         reachable(vote.target.0)?;
         if vote.source > vote.target {
@@ -80,7 +80,7 @@ impl History {
     }
 
     /// Refuses an attestation that could be slashable together with a pruned attestation.
-    fn check_vote_floor(&self, vote: Vote) -> Result<(), Refusal> {
+    fn check_vote_floor(&self, vote: SignedAttestation) -> Result<(), Refusal> {
         let Some(floor) = self.floor.vote else { return Ok(()) };
         if vote.source < floor.source {
             return Err(Refusal::SourceBelowFloor { source_epoch: vote.source, floor: floor.source });
@@ -115,7 +115,7 @@ impl History {
         match what {
             Signable::Attestation { source, target } => {
                 self.floor.vote = self.floor.vote.or(mark.vote);
-                insert(&mut self.votes, Vote { target, source, signing_root });
+                insert(&mut self.votes, SignedAttestation { target, source, signing_root });
                 self.prune_votes();
             }
             Signable::Block { slot } => {
@@ -141,7 +141,7 @@ impl History {
 
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
-            let Vote { source, target, .. } = self.votes.remove(0);
+            let SignedAttestation { source, target, .. } = self.votes.remove(0);
             // Records with equal epochs are pruned together. They block each other, so a record that stayed alone could be signed again.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
@@ -227,10 +227,17 @@ fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> 
             Signable::Attestation { source: earlier_source, target: earlier_target },
             Signable::Attestation { source, target },
         ) => {
-            let earlier =
-                Vote { target: earlier_target, source: earlier_source, signing_root: held.signing_root };
+            let earlier = SignedAttestation {
+                target: earlier_target,
+                source: earlier_source,
+                signing_root: held.signing_root,
+            };
             earlier
-                .check_not_slashable_with(&Vote { target, source, signing_root: record.signing_root })
+                .check_not_slashable_with(&SignedAttestation {
+                    target,
+                    source,
+                    signing_root: record.signing_root,
+                })
                 .err()
         }
         (Signable::Block { slot: earlier }, Signable::Block { slot }) if earlier == slot => {
@@ -240,9 +247,9 @@ fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> 
     }
 }
 
-impl Vote {
+impl SignedAttestation {
     /// Refuses `vote` if it forms a double vote or a surround vote with this attestation (condition 3 of EIP-3076).
-    fn check_not_slashable_with(&self, vote: &Vote) -> Result<(), Refusal> {
+    fn check_not_slashable_with(&self, vote: &SignedAttestation) -> Result<(), Refusal> {
         let earlier_source = self.source;
         let earlier_target = self.target;
         if vote.target == earlier_target {

@@ -49,7 +49,7 @@ pub use interchange::{Interchange, Metadata, SignedAttestation, SignedBlock, Val
 pub use ledger::{Conflict, Imported, Inherited, Ledger, Strategy};
 pub use permit::Permit;
 pub use present::Present;
-pub use record::{Behind, Floor, Record, VoteMark, Watermark};
+pub use record::{AttestationEpochs, Behind, Floor, Record, Watermark};
 pub use refusal::Refusal;
 pub use request::{DutyId, Item, Kind, Request, Signable};
 pub use store::{Batch, Contents, Fault, MemoryStore, Store};

@@ -17,7 +17,7 @@ pub struct Record {
 
 /// The source and target epochs of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct VoteMark {
+pub struct AttestationEpochs {
     /// Epoch of the source checkpoint.
     pub source: Epoch,
     /// Epoch of the target checkpoint.
@@ -28,7 +28,7 @@ pub struct VoteMark {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Watermark {
     /// The highest source and the highest target, which may come from different attestations. `None` if no attestation is known.
-    pub vote: Option<VoteMark>,
+    pub vote: Option<AttestationEpochs>,
     /// The highest slot of a block. `None`: no block is known.
     pub block: Option<Slot>,
 }
@@ -37,7 +37,7 @@ pub struct Watermark {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Floor {
     /// An attestation needs at least this source, and a higher target. `None` means no limit.
-    pub vote: Option<VoteMark>,
+    pub vote: Option<AttestationEpochs>,
     /// A block needs a higher slot. `None` means no limit.
     pub block: Option<Slot>,
 }
@@ -106,7 +106,7 @@ impl Watermark {
             (Some(ours), Some(theirs)) => {
                 let source = epoch_if_higher(ours.source, theirs.source);
                 let target = epoch_if_higher(ours.target, theirs.target);
-                if source.max(target) > Epoch(0) { Some(VoteMark { source, target }) } else { None }
+                if source.max(target) > Epoch(0) { Some(AttestationEpochs { source, target }) } else { None }
             }
             (ours, _) => ours,
         };
@@ -124,17 +124,20 @@ impl Watermark {
     pub fn of(what: Signable) -> Watermark {
         match what {
             Signable::Attestation { source, target } => {
-                Watermark { vote: Some(VoteMark { source, target }), block: None }
+                Watermark { vote: Some(AttestationEpochs { source, target }), block: None }
             }
             Signable::Block { slot } => Watermark { vote: None, block: Some(slot) },
         }
     }
 }
 
-fn higher_vote(one: Option<VoteMark>, other: Option<VoteMark>) -> Option<VoteMark> {
+fn higher_vote(
+    one: Option<AttestationEpochs>,
+    other: Option<AttestationEpochs>,
+) -> Option<AttestationEpochs> {
     match (one, other) {
         (Some(a), Some(b)) => {
-            Some(VoteMark { source: a.source.max(b.source), target: a.target.max(b.target) })
+            Some(AttestationEpochs { source: a.source.max(b.source), target: a.target.max(b.target) })
         }
         (mark, None) | (None, mark) => mark,
     }

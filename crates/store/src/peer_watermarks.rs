@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use cluster::GroupKey;
-use duty::{PeerMemory, PeerWatermarks, Time, VoteMark, Watermark};
+use duty::{AttestationEpochs, PeerMemory, PeerWatermarks, Time, Watermark};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
@@ -171,7 +171,7 @@ impl WatermarkFile {
 
 fn memory(content: Content) -> PeerMemory {
     let mark = |Mark { key, source, target, block }: Mark| {
-        let vote = source.zip(target).map(|(source, target)| VoteMark { source, target });
+        let vote = source.zip(target).map(|(source, target)| AttestationEpochs { source, target });
         (GroupKey(key), Watermark { vote, block })
     };
     let peers = content.peers.into_iter();
@@ -191,7 +191,7 @@ mod tests {
 
     fn seen() -> PeerMemory {
         let key = |number| GroupKey(PublicKeyBytes([number; 48]));
-        let vote = VoteMark { source: Epoch(0), target: Epoch(1) };
+        let vote = AttestationEpochs { source: Epoch(0), target: Epoch(1) };
         let marks = [
             (key(1), Watermark { vote: Some(vote), block: None }),
             (key(2), Watermark { vote: Some(vote), block: Some(Slot(9)) }),

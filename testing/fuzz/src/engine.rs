@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use duty::{
-    AttesterDatum, Content, Duty, DutyKind, Input, InstanceId, Time, Value, VoteMark, Watermark,
+    AttestationEpochs, AttesterDatum, Content, Duty, DutyKind, Input, InstanceId, Time, Value, Watermark,
     WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 use eth::{Epoch, Slot};
@@ -143,7 +143,8 @@ fn send_watermarks(world: &mut World, choices: &mut Choices<'_>) {
     let slot = world.slot();
     let epoch = world.spec.epoch_of(slot).0;
     let mut mark = |key| {
-        let vote = VoteMark { source: Epoch(choices.about(epoch)), target: Epoch(choices.about(epoch)) };
+        let vote =
+            AttestationEpochs { source: Epoch(choices.about(epoch)), target: Epoch(choices.about(epoch)) };
         (key, Watermark { vote: Some(vote), block: Some(Slot(choices.about(slot.0))) })
     };
     let seen = keys(world.settings.validators).map(&mut mark).collect();

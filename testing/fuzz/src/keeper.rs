@@ -9,7 +9,7 @@ use eth::{
     AttestationData, BeaconBlockHeader, DomainType, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Slot,
     Spec, Version,
 };
-use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Signable, VoteMark, Watermark};
+use slashing::{AttestationEpochs, DutyId, Item, Kind, Ledger, MemoryStore, Signable, Watermark};
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 
@@ -63,8 +63,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         items: vec![Item { key: KEY, what, signing_root: Root([2; 32]) }],
     };
     let vote = record(Kind::Attestation, Signable::Attestation { source: Epoch(0), target: Epoch(1) });
-    let seen =
-        Watermark { vote: Some(VoteMark { source: Epoch(1), target: Epoch(2) }), block: Some(Slot(9)) };
+    let seen = Watermark {
+        vote: Some(AttestationEpochs { source: Epoch(1), target: Epoch(2) }),
+        block: Some(Slot(9)),
+    };
     let others = [DomainType::Randao, DomainType::VoluntaryExit]
         .map(|purpose| Bare::Other(purpose, Epoch(1), Root::ZERO));
     let wanted = [Bare::Attestation(AttestationData::default()), Bare::Block(BeaconBlockHeader::default())]

@@ -2,7 +2,8 @@
 
 use duty::priority::{PeerPriorities, Topic};
 use duty::{
-    Duty, DutyKind, InstanceId, Signed, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks,
+    AttestationEpochs, Duty, DutyKind, InstanceId, Signed, Time, Watermark, WatermarkQuery, WatermarkReply,
+    Watermarks,
 };
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -186,7 +187,7 @@ pub(crate) fn watermarks(bytes: &[u8]) {
 pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
     let instance = InstanceId { began: Time(-1), nonce: [7; 16] };
     let query = WatermarkQuery { instance, echo: Some(Time(300)), asks: true };
-    let vote = VoteMark { source: Epoch(0), target: Epoch(300) };
+    let vote = AttestationEpochs { source: Epoch(0), target: Epoch(300) };
     let seen = Watermarks::from([
         (group_key(1), Watermark { vote: Some(vote), block: None }),
         (group_key(2), Watermark { vote: None, block: Some(Slot(SLOT)) }),

@@ -16,7 +16,7 @@ pub struct DefinitionOptions {
     /// The number of validators to create.
     pub validators: usize,
     /// The operators' node records, in their order.
-    pub records: Vec<Enr>,
+    pub enrs: Vec<Enr>,
     /// The operators' wallets, which must sign the definition: one for each operator, or none.
     pub wallets: Vec<Address>,
     /// The creator's wallet, which must sign too.
@@ -33,8 +33,8 @@ pub fn new_definition(
     definition_options: &DefinitionOptions,
     randomness: Randomness<'_>,
 ) -> Result<Definition, Error> {
-    let records = definition_options.records.len();
-    let nodes = u8::try_from(records).map_err(|_| Error::NodeCount(records))?;
+    let enrs = definition_options.enrs.len();
+    let nodes = u8::try_from(enrs).map_err(|_| Error::NodeCount(enrs))?;
     let options = Options { nodes, ..options.clone() };
     options.check()?;
     definition_options.check()?;
@@ -92,7 +92,7 @@ impl DefinitionOptions {
         if !(1..=MAX_VALIDATORS).contains(&self.validators) {
             return Err(Error::NewValidatorCount(self.validators));
         }
-        let (found, nodes) = (self.wallets.len(), self.records.len());
+        let (found, nodes) = (self.wallets.len(), self.enrs.len());
         if found != 0 && found != nodes {
             return Err(Error::WalletCount { found, nodes });
         }
@@ -111,7 +111,7 @@ impl DefinitionOptions {
             enr: record.to_string(),
             ..OperatorEntry::default()
         };
-        self.records.iter().enumerate().map(entry).collect()
+        self.enrs.iter().enumerate().map(entry).collect()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use eth::{Epoch, Root, Slot};
 use rusqlite::Connection;
-use slashing::{Floor, VoteMark};
+use slashing::{AttestationEpochs, Floor};
 
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
@@ -92,7 +92,7 @@ pub(super) fn root_of(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Resul
 }
 
 pub(super) fn floor_of([source, target, slot]: [Option<i64>; 3]) -> Floor {
-    let vote = source.zip(target).map(|(source, target)| VoteMark {
+    let vote = source.zip(target).map(|(source, target)| AttestationEpochs {
         source: Epoch(rust_number(source)),
         target: Epoch(rust_number(target)),
     });

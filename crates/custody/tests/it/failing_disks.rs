@@ -8,8 +8,8 @@ use custody::{Custody, EpochClock, LedgerStore, SigningPermit};
 use eth::{Epoch, Root, Slot};
 use futures::FutureExt;
 use slashing::{
-    Batch, Contents, DutyId, Fault, Floor, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable,
-    Store, StoreError, VoteMark, Watermark,
+    AttestationEpochs, Batch, Contents, DutyId, Fault, Floor, Item, Kind, Ledger, MemoryStore, Refusal,
+    Request, Signable, Store, StoreError, Watermark,
 };
 
 use crate::setting::{NETWORK, key};
@@ -116,7 +116,8 @@ struct Binding(Vec<Ask>);
 
 impl Binding {
     async fn ask(&mut self, custody: &Custody, ask: Ask) {
-        let seen = Watermark { vote: Some(VoteMark { source: Epoch(0), target: Epoch(7) }), block: None };
+        let seen =
+            Watermark { vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(7) }), block: None };
         let is_binding = match ask {
             Ask::Check => custody.check(vote(1, 5, 1)).await.is_empty(),
             Ask::Permit => permits(custody, vote(1, 5, 1)).await,

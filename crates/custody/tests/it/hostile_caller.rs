@@ -13,7 +13,7 @@ use eth::{
     AttestationData, Checkpoint, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Spec,
     ValidatorIndex, Version, VoluntaryExit,
 };
-use slashing::{DutyId, Item, Kind, Ledger, Request, Signable, VoteMark, Watermark};
+use slashing::{AttestationEpochs, DutyId, Item, Kind, Ledger, Request, Signable, Watermark};
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 
@@ -105,7 +105,8 @@ async fn no_calls_get_a_slashable_pair_an_exit_or_a_signature_after_the_promise(
                 4 | 5 => drop(handle.permit(request(told, meant, &node.spec)).await),
                 6 => drop(handle.permit_to_sign(request(told, meant, &node.spec)).await),
                 7 => {
-                    let vote = Some(VoteMark { source: told.source.epoch, target: told.target.epoch });
+                    let vote =
+                        Some(AttestationEpochs { source: told.source.epoch, target: told.target.epoch });
                     drop(handle.fast_forward(vec![(KEY, Watermark { vote, block: Some(told.slot) })]).await);
                 }
                 8 => handle.set_slashed((below(4) == 0).then_some(KEY).into_iter().collect()).await,
@@ -150,7 +151,7 @@ async fn a_watermark_far_ahead_costs_two_epochs_at_most() {
     let node = Node::new();
     let (custody, clock) = (node.start(), EpochClock::of(&node.spec));
     let far = Watermark {
-        vote: Some(VoteMark { source: Epoch(1 << 31), target: Epoch(1 << 31) }),
+        vote: Some(AttestationEpochs { source: Epoch(1 << 31), target: Epoch(1 << 31) }),
         block: Some(Slot(1 << 40)),
     };
     let raised = custody.handle().fast_forward(vec![(KEY, far)]).await.expect("it is written")[0].seen;

@@ -2,7 +2,7 @@
 
 use custody::SqliteStore;
 use eth::{Epoch, Slot};
-use slashing::{Handover, Ledger, MemoryStore, Store, Strategy, VoteMark, Watermark};
+use slashing::{AttestationEpochs, Handover, Ledger, MemoryStore, Store, Strategy, Watermark};
 
 use crate::setting::*;
 
@@ -35,7 +35,7 @@ const CHANGES: [Change; 10] = [
 
 /// Makes the change at that height. Source, target and slot all differ, so that none can stand in for another.
 fn apply(ledger: &mut Ledger<SqliteStore>, change: Change, height: u64) {
-    let vote = Some(VoteMark { source: Epoch(height - 2), target: Epoch(height) });
+    let vote = Some(AttestationEpochs { source: Epoch(height - 2), target: Epoch(height) });
     let block = Some(Slot(32 * height + 5));
     match change {
         Change::Vote => record_votes(ledger, [key(1), key(2)], height),

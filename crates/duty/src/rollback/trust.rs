@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
-use slashing::{Behind, FormerSignatures, Signable, VoteMark, Watermark};
+use slashing::{AttestationEpochs, Behind, FormerSignatures, Signable, Watermark};
 
 use super::Watermarks;
 use crate::clocks::{self, Clocks};
@@ -464,7 +464,7 @@ impl Trust {
         let targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target));
         let target = self.accepted_claim(targets.collect(), former.last_target());
         Watermark {
-            vote: target.map(|target| VoteMark { source: self.agreed_source(key), target }),
+            vote: target.map(|target| AttestationEpochs { source: self.agreed_source(key), target }),
             block: self
                 .accepted_claim(claims().filter_map(|claim| claim.block).collect(), former.last_slot()),
         }
@@ -568,7 +568,7 @@ fn covers(stored: Watermark, missing: FormerSignatures, what: Signable) -> bool 
 impl ChainTime {
     /// Caps a peer's claim at the epoch and slot that can have been signed by now.
     fn cap_claim(self, seen: Watermark) -> Watermark {
-        let vote = seen.vote.map(|vote| VoteMark {
+        let vote = seen.vote.map(|vote| AttestationEpochs {
             source: vote.source.min(vote.target).min(self.epoch),
             target: vote.target.min(self.epoch),
         });

@@ -1,7 +1,7 @@
 //! Whatever arrives last, the engine acts on it in that very step. Each test goes through every order of what a duty waits for, and
 //! lets no time pass, so a timer cannot make up for a missed reaction.
 
-use duty::{DutyKind, Time, VoteMark, Watermark, Watermarks};
+use duty::{AttestationEpochs, DutyKind, Time, Watermark, Watermarks};
 use eth::{Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::fake::key;
@@ -229,8 +229,10 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
         Head,
         LedgerWrites,
     }
-    let seen =
-        Watermark { vote: Some(VoteMark { source: Epoch(0), target: Epoch(0) }), block: Some(Slot(3)) };
+    let seen = Watermark {
+        vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(0) }),
+        block: Some(Slot(3)),
+    };
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_slashable()) {
         let case = Case::new(fork, SLOT, kind);
         for order in

@@ -4,7 +4,7 @@
 //! complete; the third one saw that vote and comes back half a slot later. By then the ledger has a new record for the same
 //! target.
 
-use duty::{Input, Notice, Reason, VoteMark, Watermark, WatermarkReply};
+use duty::{AttestationEpochs, Input, Notice, Reason, Watermark, WatermarkReply};
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 use sim::world::client::{Asked, Client};
@@ -63,7 +63,7 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_answer_or_after_it() 
             // By then every client has asked.
             world.run_until(world.at(14, 4_200));
         }
-        let vote = VoteMark { source: Epoch(0), target: Epoch(1) };
+        let vote = AttestationEpochs { source: Epoch(0), target: Epoch(1) };
         let seen = keys(8).map(|key| (key, Watermark { vote: Some(vote), block: None })).collect();
         let reply = WatermarkReply {
             at: world.now,

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use cluster::GroupKey;
-use duty::{Answer, Input, Notice, PartialSet, Question, Reason, Submission, Value, VoteMark, Watermark};
+use duty::{
+    Answer, AttestationEpochs, Input, Notice, PartialSet, Question, Reason, Submission, Value, Watermark,
+};
 use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot};
 use qbft::PeerIndex;
 use slashing::{Behind, DutyId, Item, Kind, Refusal, Request, Signable};
@@ -184,7 +186,8 @@ fn a_ledger_that_cannot_write_shows_nothing_and_is_asked_again() {
 
 /// Peers tell that another process of this node has signed for that target, which the ledger did not know.
 fn taken_back(node: &mut Node, keys: impl IntoIterator<Item = GroupKey>) -> Outputs {
-    let seen = Watermark { vote: Some(VoteMark { source: Epoch(0), target: Epoch(1) }), block: None };
+    let seen =
+        Watermark { vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(1) }), block: None };
     let behind: Vec<_> =
         keys.into_iter().map(|key| Behind { key, ledger: Watermark::default(), seen }).collect();
     let reply = duty::WatermarkReply {

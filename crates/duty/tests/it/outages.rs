@@ -1,7 +1,7 @@
 //! Long outages, for every kind of duty in every stage in which it can be stuck. `Node::step` checks after each step that the next
 //! wake-up lies ahead.
 
-use duty::{DutyKind, Input, Notice, Output, Reason, VoteMark, Watermark, Watermarks};
+use duty::{AttestationEpochs, DutyKind, Input, Notice, Output, Reason, Watermark, Watermarks};
 use eth::{Epoch, Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::Beacon;
@@ -134,8 +134,10 @@ fn after_a_pause_of_any_length_a_duty_ends_as_usual() {
 /// The rollback check has timers of its own, and some of its states last for as long as the outage does.
 #[test]
 fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_signs_nothing() {
-    let seen =
-        Watermark { vote: Some(VoteMark { source: Epoch(0), target: Epoch(1) }), block: Some(Slot(9)) };
+    let seen = Watermark {
+        vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(1) }),
+        block: Some(Slot(9)),
+    };
     // Without a peer nothing is told. With one the floors are due but the clock is not confirmed. With two the ledger fails.
     for (peers, pause_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|pause_ms| (peers, pause_ms))) {
         let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.trusts_ledger = false);

@@ -2,8 +2,9 @@
 
 use cluster::GroupKey;
 use duty::{
-    DuplicateStatus, Duty, DutyKind, Input, InstanceId, Notice, Output, PeerMemory, PeerWatermarks, Reason,
-    Time, TrustReason, VoteMark, Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
+    AttestationEpochs, DuplicateStatus, Duty, DutyKind, Input, InstanceId, Notice, Output, PeerMemory,
+    PeerWatermarks, Reason, Time, TrustReason, Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Watermarks,
 };
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
@@ -19,7 +20,7 @@ const NOTHING: Watermarks = Watermarks::new();
 const DUTY: Duty = Duty::new(Slot(10), DutyKind::Attester);
 
 fn voted(target: u64) -> Watermark {
-    let vote = VoteMark { source: Epoch(target - 1), target: Epoch(target) };
+    let vote = AttestationEpochs { source: Epoch(target - 1), target: Epoch(target) };
     Watermark { vote: Some(vote), block: None }
 }
 
@@ -365,7 +366,7 @@ fn only_enough_reports_of_a_second_process_let_one_peer_claim_what_came_after_th
                 Output::FastForward(floors) => Some(floors),
                 _ => None,
             });
-        let vote = VoteMark { source: Epoch(0), target: Epoch(believed) };
+        let vote = AttestationEpochs { source: Epoch(0), target: Epoch(believed) };
         assert_eq!(floors, Some(vec![(key(1), Watermark { vote: Some(vote), block: None })]), "{reporters}");
     }
 }

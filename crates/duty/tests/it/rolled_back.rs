@@ -1,6 +1,6 @@
 //! A node whose ledger is not the one it wrote last: its peers know better, and it signs nothing they have seen.
 
-use duty::{Notice, PartialSet, Reason, TrustReason, VoteMark, Watermark, Watermarks};
+use duty::{AttestationEpochs, Notice, PartialSet, Reason, TrustReason, Watermark, Watermarks};
 use eth::{Epoch, Slot};
 use sim::byzantine::{Context, Delivery, Program};
 use sim::world::network::Packet;
@@ -216,7 +216,7 @@ fn a_liar_among_the_witnesses_cannot_hide_a_rollback() {
 
 #[test]
 fn a_liar_among_the_witnesses_cannot_silence_a_node_beyond_the_running_epoch() {
-    let far = VoteMark { source: Epoch(1 << 40), target: Epoch(1 << 40) };
+    let far = AttestationEpochs { source: Epoch(1 << 40), target: Epoch(1 << 40) };
     let far = Watermark { vote: Some(far), block: Some(Slot(1 << 40)) };
     let mut world = world(7);
     world.corrupt(0, Box::new(InventedWatermarks(Some(far))));
@@ -242,7 +242,7 @@ impl Program for LateClaim {
             let slot = context.spec.slot_at_ns(context.now.0);
             let epoch = context.spec.epoch_of(slot);
             let seen = Watermark {
-                vote: Some(VoteMark { source: epoch, target: epoch }),
+                vote: Some(AttestationEpochs { source: epoch, target: epoch }),
                 block: Some(Slot(slot.0 + 1)),
             };
             let claim = sim::world::fake::keys(8).map(|key| (key, seen)).collect();

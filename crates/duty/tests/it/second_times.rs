@@ -2,7 +2,7 @@
 //! count for a later one, and peers take their time.
 
 use duty::{
-    DuplicateStatus, DutyKind, Input, InstanceId, Notice, Output, Reason, Time, VoteMark, Watermark,
+    AttestationEpochs, DuplicateStatus, DutyKind, Input, InstanceId, Notice, Output, Reason, Time, Watermark,
     WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
 use eth::{Epoch, Fork};
@@ -53,7 +53,7 @@ fn report(scene: &mut Scene, peers: &[u8], duplicate: Option<InstanceId>) {
 
 /// Every validator has voted in the epoch.
 fn votes_of(epoch: u64) -> Watermarks {
-    let vote = Some(VoteMark { source: Epoch(epoch - 1), target: Epoch(epoch) });
+    let vote = Some(AttestationEpochs { source: Epoch(epoch - 1), target: Epoch(epoch) });
     keys(16).map(|key| (key, Watermark { vote, block: None })).collect()
 }
 

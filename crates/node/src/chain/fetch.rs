@@ -8,7 +8,8 @@ use beacon::client::{Client, ProducedBlock};
 use beacon::{EndpointFailure, Problem};
 use cluster::GroupKey;
 use duty::chain::{
-    HeaderQuery, VOTE_PATIENCE_MS, aggregate_worth, block_to_propose, block_to_verify, contribution_worth,
+    CHECKPOINTS_TIMEOUT_MS, HeaderQuery, aggregate_worth, block_to_propose, block_to_verify,
+    contribution_worth,
 };
 use duty::{
     AttesterDatum, BeaconNodeId, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input, WantedContribution,
@@ -136,7 +137,7 @@ impl ChainClient {
         let spec = &self.config.spec;
         let committee = (spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas).then_some(CommitteeIndex(0));
         let patience_ms =
-            if source.is_some() && client.has_several() { VOTE_PATIENCE_MS.unsigned_abs() } else { 0 };
+            if source.is_some() && client.has_several() { CHECKPOINTS_TIMEOUT_MS.unsigned_abs() } else { 0 };
         client.attestation_data(slot, committee, Duration::from_millis(patience_ms)).await
     }
 

@@ -7,7 +7,7 @@ use cluster::GroupKey;
 use custody::request::{Bare, Request};
 use eth::{AttestationData, BeaconBlockHeader, Checkpoint, DomainType, Epoch, KnownChain, Root, Slot};
 use serde_json::{Value, json};
-use slashing::{DutyId, Item, Kind, Signable, VoteMark, Watermark};
+use slashing::{AttestationEpochs, DutyId, Item, Kind, Signable, Watermark};
 use store::chain_file::to_json;
 
 use crate::Config;
@@ -86,7 +86,7 @@ impl Requests {
             6 => self.custody(&Request::PermitToSign(lie)),
             7 => self.custody(&Request::Check(lie)),
             8 => {
-                let vote = Some(VoteMark { source: Epoch(near - 4), target: Epoch(near - 3) });
+                let vote = Some(AttestationEpochs { source: Epoch(near - 4), target: Epoch(near - 3) });
                 self.custody(&Request::FastForward(vec![(
                     key,
                     Watermark { vote, block: Some(Slot(near - 3)) },

@@ -60,7 +60,7 @@ fn definition_options(arguments: &CreateDkg) -> DefinitionOptions {
         version: arguments.definition_version,
         dkg_algorithm: arguments.dkg_algorithm.as_str().to_owned(),
         validators: arguments.num_validators,
-        records: arguments.operator_enrs.clone(),
+        enrs: arguments.operator_enrs.clone(),
         wallets: arguments.operator_addresses.clone(),
         creator: arguments.creator_address,
     }

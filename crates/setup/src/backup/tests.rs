@@ -11,7 +11,7 @@ use std::path::Path;
 use cluster::{GroupKey, NewCluster};
 use custody::{Owner, Passphrase, Protection};
 use eth::{Epoch, Root, Slot};
-use slashing::{Handover, Ledger, VoteMark, Watermark};
+use slashing::{AttestationEpochs, Handover, Ledger, Watermark};
 use store::DataDirectory;
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
@@ -26,8 +26,10 @@ use super::error::Error;
 use super::restore::restore;
 
 const QUICK: u8 = 2;
-const SIGNED: Watermark =
-    Watermark { vote: Some(VoteMark { source: Epoch(4), target: Epoch(5) }), block: Some(Slot(170)) };
+const SIGNED: Watermark = Watermark {
+    vote: Some(AttestationEpochs { source: Epoch(4), target: Epoch(5) }),
+    block: Some(Slot(170)),
+};
 const HANDOVER: Handover = Handover { last_epoch: Epoch(9), slots_per_epoch: 32 };
 
 fn passphrase() -> Passphrase {

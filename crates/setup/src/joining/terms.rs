@@ -82,8 +82,8 @@ impl Terms {
     pub fn check(&self) -> Result<(), String> {
         // Any records do for this.
         let key = |number: u8| NodeKey::from_bytes(&[number; 32]).expect("a small number is a key");
-        let records = (1..=self.nodes).map(|number| Enr::new(&key(number), None, None)).collect::<Vec<_>>();
-        self.definition(&records).map(|_| ())
+        let enrs = (1..=self.nodes).map(|number| Enr::new(&key(number), None, None)).collect::<Vec<_>>();
+        self.definition(&enrs).map(|_| ())
     }
 
     /// As text, from which the hash is made.
@@ -125,7 +125,7 @@ impl Terms {
     ///
     /// # Errors
     /// Why these nodes cannot form this cluster.
-    pub(super) fn definition(&self, records: &[Enr]) -> Result<Definition, String> {
+    pub(super) fn definition(&self, enrs: &[Enr]) -> Result<Definition, String> {
         let options = Options {
             name: self.name.clone(),
             nodes: self.nodes,
@@ -144,7 +144,7 @@ impl Terms {
             version: FormatVersion::V1_10,
             dkg_algorithm: "default".to_owned(),
             validators: self.validators,
-            records: records.to_vec(),
+            enrs: enrs.to_vec(),
             wallets: Vec::new(),
             creator: None,
         };

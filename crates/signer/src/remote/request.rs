@@ -51,7 +51,7 @@ enum Content<'a> {
         aggregate_and_proof: Versioned<&'a AggregateAndProof>,
     },
     SyncCommitteeMessage {
-        sync_committee_message: SyncVote,
+        sync_committee_message: SyncCommitteeMessage,
     },
     SyncCommitteeSelectionProof {
         sync_aggregator_selection_data: &'a SyncAggregatorSelectionData,
@@ -115,7 +115,7 @@ struct OfSlot {
 }
 
 #[derive(Serialize)]
-struct SyncVote {
+struct SyncCommitteeMessage {
     beacon_block_root: Root,
     slot: Slot,
 }
@@ -204,7 +204,7 @@ fn content<'a>(signed: &'a Signed, spec: &Spec) -> Option<(Content<'a>, DomainTy
             (Content::AggregateAndProofV2 { aggregate_and_proof }, DomainType::AggregateAndProof, epoch)
         }
         Signed::SyncMessage { slot, block, .. } => {
-            let vote = SyncVote { beacon_block_root: *block, slot: *slot };
+            let vote = SyncCommitteeMessage { beacon_block_root: *block, slot: *slot };
             let content = Content::SyncCommitteeMessage { sync_committee_message: vote };
             (content, DomainType::SyncCommittee, spec.epoch_of(*slot))
         }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use cluster::GroupKey;
 
 use crate::history::History;
-use crate::{Interchange, Ledger, Record, Signable, Store, ValidatorHistory, VoteMark, Watermark};
+use crate::{AttestationEpochs, Interchange, Ledger, Record, Signable, Store, ValidatorHistory, Watermark};
 
 impl<S: Store> Ledger<S> {
     /// Exports every validator's history. A client that imports the file permits nothing that this ledger would refuse, whether it keeps a
@@ -55,7 +55,7 @@ fn exported_blocks(history: &History) -> Vec<Record> {
     std::iter::once(at_floor).chain(above.map(|record| strip_root_if_refused(history, record))).collect()
 }
 
-fn exported_attestation_at(history: &History, mark: VoteMark) -> Record {
+fn exported_attestation_at(history: &History, mark: AttestationEpochs) -> Record {
     exported_record(history, Signable::Attestation { source: mark.source, target: mark.target })
 }
 

@@ -1,6 +1,6 @@
 //! Which requests are granted, and why others are refused.
 
-use slashing::{DutyId, Floor, Kind, Ledger, RETAINED_VOTES, Refusal, Request, VoteMark, Watermark};
+use slashing::{AttestationEpochs, DutyId, Floor, Kind, Ledger, RETAINED_VOTES, Refusal, Request, Watermark};
 
 use crate::setting::*;
 
@@ -145,7 +145,7 @@ fn pruned_votes_stay_protected_by_the_floor() {
 #[test]
 fn a_raised_floor_refuses_possibly_lost_signatures() {
     let mut ledger = ledger_of([key(1)]);
-    let vote_mark = VoteMark { source: eth::Epoch(10), target: eth::Epoch(11) };
+    let vote_mark = AttestationEpochs { source: eth::Epoch(10), target: eth::Epoch(11) };
     let mark = Watermark { vote: Some(vote_mark), block: Some(eth::Slot(400)) };
     ledger.raise(&[(key(1), mark)]).expect("the store works");
     assert_eq!(verdict(&mut ledger, vote(key(1), 10, 11, root(1))), "target_below_watermark");
@@ -162,7 +162,7 @@ fn a_raised_floor_refuses_possibly_lost_signatures() {
 #[test]
 fn only_a_ledger_that_is_behind_is_fast_forwarded() {
     let mark = |source, target, slot| Watermark {
-        vote: Some(VoteMark { source: eth::Epoch(source), target: eth::Epoch(target) }),
+        vote: Some(AttestationEpochs { source: eth::Epoch(source), target: eth::Epoch(target) }),
         block: Some(eth::Slot(slot)),
     };
     let mut ledger = ledger_of([key(1), key(2)]);
@@ -185,7 +185,7 @@ fn only_a_ledger_that_is_behind_is_fast_forwarded() {
 #[test]
 fn possible_signatures_of_another_process_are_never_permitted_again() {
     let mark = |source, target, slot: Option<u64>| Watermark {
-        vote: Some(VoteMark { source: eth::Epoch(source), target: eth::Epoch(target) }),
+        vote: Some(AttestationEpochs { source: eth::Epoch(source), target: eth::Epoch(target) }),
         block: slot.map(eth::Slot),
     };
     let mut before = ledger_of([key(1)]);

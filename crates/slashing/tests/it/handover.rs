@@ -2,8 +2,8 @@
 
 use eth::{Epoch, Slot};
 use slashing::{
-    Error, Fault, Handover, Interchange, Ledger, MemoryStore, Refusal, SignedAttestation, Strategy,
-    ValidatorHistory, VoteMark, Watermark,
+    AttestationEpochs, Error, Fault, Handover, Interchange, Ledger, MemoryStore, Refusal, SignedAttestation,
+    Strategy, ValidatorHistory, Watermark,
 };
 
 use crate::setting::*;
@@ -51,7 +51,7 @@ fn a_ledger_that_signed_later_promises_nothing_and_says_so() {
 #[test]
 fn what_peers_have_seen_counts_as_signed() {
     let mut ledger = ledger_of([key(1)]);
-    let vote = VoteMark { source: Epoch(19), target: Epoch(20) };
+    let vote = AttestationEpochs { source: Epoch(19), target: Epoch(20) };
     ledger.raise(&[(key(1), Watermark { vote: Some(vote), block: None })]).expect("the store works");
     assert_eq!(ledger.promise_handover(until(19)).expect("the store works"), Err(Epoch(20)));
 }
@@ -60,7 +60,7 @@ fn what_peers_have_seen_counts_as_signed() {
 #[test]
 fn a_promise_that_stands_is_made_again_whatever_is_on_record() {
     let mut ledger = promised();
-    let vote = VoteMark { source: Epoch(19), target: Epoch(20) };
+    let vote = AttestationEpochs { source: Epoch(19), target: Epoch(20) };
     ledger.raise(&[(key(1), Watermark { vote: Some(vote), block: None })]).expect("the store works");
     assert_eq!(ledger.promise_handover(until(10)).expect("the store works"), Ok(()));
     assert_eq!(ledger.handover(), Some(until(10)));

@@ -4,8 +4,8 @@ use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use proptest::prelude::*;
 use slashing::{
-    Fault, Handover, Interchange, Item, Ledger, MemoryStore, Signable, SignedAttestation, SignedBlock,
-    Strategy as Import, ValidatorHistory, VoteMark, Watermark,
+    AttestationEpochs, Fault, Handover, Interchange, Item, Ledger, MemoryStore, Signable, SignedAttestation,
+    SignedBlock, Strategy as Import, ValidatorHistory, Watermark,
 };
 
 use crate::oracle::{are_slashable, importer_would_sign};
@@ -224,7 +224,7 @@ proptest! {
         let mut exporter = ledger_of([key(1), key(2)]);
         requests.iter().for_each(|items| { ask(&mut exporter, items); });
         if let Some((source, span)) = floor {
-            let vote = VoteMark { source: Epoch(source), target: Epoch(source + span) };
+            let vote = AttestationEpochs { source: Epoch(source), target: Epoch(source + span) };
             let mark = Watermark { vote: Some(vote), block: Some(Slot(source)) };
             exporter.raise(&[(key(1), mark)]).expect("the store works");
         }

@@ -3,7 +3,8 @@
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use slashing::{
-    DutyId, Item, Kind, Ledger, MemoryStore, Permit, Refusal, Request, Signable, Store, VoteMark, Watermark,
+    AttestationEpochs, DutyId, Item, Kind, Ledger, MemoryStore, Permit, Refusal, Request, Signable, Store,
+    Watermark,
 };
 
 pub(crate) const NETWORK: Root = Root([7; 32]);
@@ -32,7 +33,7 @@ pub(crate) fn block(key: GroupKey, slot: u64, signing_root: Root) -> Item {
 
 /// The watermark of votes up to these epochs.
 pub(crate) fn votes(source: u64, target: u64) -> Watermark {
-    Watermark { vote: Some(VoteMark { source: Epoch(source), target: Epoch(target) }), block: None }
+    Watermark { vote: Some(AttestationEpochs { source: Epoch(source), target: Epoch(target) }), block: None }
 }
 
 /// A request with the slot and kind of its items.

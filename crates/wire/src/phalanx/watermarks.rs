@@ -1,7 +1,7 @@
 //! The messages of the rollback check (docs/protocol/rollback-check.md).
 
 use cluster::GroupKey;
-use duty::{InstanceId, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks};
+use duty::{AttestationEpochs, InstanceId, Time, Watermark, WatermarkQuery, WatermarkReply, Watermarks};
 use eth::{Epoch, PublicKeyBytes, Slot};
 use prost::Message as _;
 
@@ -74,8 +74,10 @@ fn decode_instance(instance: &proto::Instance) -> Result<InstanceId, Reject> {
 }
 
 fn encode_mark(key: &GroupKey, mark: &Watermark) -> proto::Mark {
-    let vote =
-        |vote: VoteMark| proto::AttestationMark { source_epoch: vote.source.0, target_epoch: vote.target.0 };
+    let vote = |vote: AttestationEpochs| proto::AttestationMark {
+        source_epoch: vote.source.0,
+        target_epoch: vote.target.0,
+    };
     proto::Mark {
         key: key.0.as_bytes().to_vec(),
         vote: mark.vote.map(vote),
@@ -85,7 +87,7 @@ fn encode_mark(key: &GroupKey, mark: &Watermark) -> proto::Mark {
 
 fn decode_mark(mark: &proto::Mark) -> Result<(GroupKey, Watermark), Reject> {
     let key: [u8; 48] = mark.key[..].try_into().map_err(|_| Reject::Malformed("key of a mark"))?;
-    let vote = |vote: &proto::AttestationMark| VoteMark {
+    let vote = |vote: &proto::AttestationMark| AttestationEpochs {
         source: Epoch(vote.source_epoch),
         target: Epoch(vote.target_epoch),
     };
@@ -106,7 +108,7 @@ mod tests {
     }
 
     fn reply() -> WatermarkReply {
-        let vote = VoteMark { source: Epoch(0), target: Epoch(300) };
+        let vote = AttestationEpochs { source: Epoch(0), target: Epoch(300) };
         let seen = Watermarks::from([
             (GroupKey(PublicKeyBytes([1; 48])), Watermark { vote: Some(vote), block: None }),
             (GroupKey(PublicKeyBytes([2; 48])), Watermark { vote: None, block: Some(Slot(0)) }),

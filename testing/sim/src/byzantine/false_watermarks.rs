@@ -2,7 +2,7 @@
 
 use duty::{InstanceId, WatermarkReply};
 use eth::{Epoch, Slot};
-use slashing::{VoteMark, Watermark};
+use slashing::{AttestationEpochs, Watermark};
 
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
@@ -28,7 +28,7 @@ fn falsify(context: &mut Context<'_>, reply: &mut WatermarkReply) {
             let slot = context.spec.slot_at_ns(context.now.0);
             let target = Epoch(context.spec.epoch_of(slot).0.saturating_add(absurd));
             let watermark = Watermark {
-                vote: Some(VoteMark { source: target, target }),
+                vote: Some(AttestationEpochs { source: target, target }),
                 block: Some(Slot(slot.0.saturating_add(absurd))),
             };
             reply.seen.iter_mut().flat_map(|seen| seen.values_mut()).for_each(|seen| *seen = watermark);

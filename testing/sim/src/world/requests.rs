@@ -1,6 +1,6 @@
 //! Carries out the requests of an engine to its beacon nodes.
 
-use duty::chain::{HeaderQuery, VOTE_PATIENCE_MS, block_to_verify};
+use duty::chain::{CHECKPOINTS_TIMEOUT_MS, HeaderQuery, block_to_verify};
 use duty::{BeaconNodeId, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input};
 use eth::{Epoch, Root, Slot};
 
@@ -135,10 +135,10 @@ impl World {
 }
 
 fn responds_in_time(beacon: &Beacon) -> bool {
-    beacon.responds() && beacon.delay_ms <= VOTE_PATIENCE_MS
+    beacon.responds() && beacon.delay_ms <= CHECKPOINTS_TIMEOUT_MS
 }
 
 /// How long a request that names the beacon node runs.
 fn waited_ms(beacon: &Beacon) -> i64 {
-    if beacon.is_hung { VOTE_PATIENCE_MS } else { beacon.delay_ms.min(VOTE_PATIENCE_MS) }
+    if beacon.is_hung { CHECKPOINTS_TIMEOUT_MS } else { beacon.delay_ms.min(CHECKPOINTS_TIMEOUT_MS) }
 }

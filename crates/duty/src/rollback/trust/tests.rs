@@ -72,7 +72,7 @@ impl Starting {
 }
 
 fn up_to(source: u64, target: u64, slot: u64) -> Watermark {
-    let vote = VoteMark { source: Epoch(source), target: Epoch(target) };
+    let vote = AttestationEpochs { source: Epoch(source), target: Epoch(target) };
     Watermark { vote: Some(vote), block: Some(Slot(slot)) }
 }
 

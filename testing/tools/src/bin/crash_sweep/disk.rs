@@ -190,7 +190,7 @@ mod tests {
         use eth::{Epoch, PublicKeyBytes, Slot};
         let key = GroupKey(PublicKeyBytes([1; 48]));
         let floor = Floor {
-            vote: Some(slashing::VoteMark { source: Epoch(2), target: Epoch(3) }),
+            vote: Some(slashing::AttestationEpochs { source: Epoch(2), target: Epoch(3) }),
             block: Some(Slot(9)),
         };
         let records = Records { exact: [(key, Root([1; 32]))].into(), floors: [(key, floor)].into() };
