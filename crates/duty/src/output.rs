@@ -33,8 +33,8 @@ pub enum Output {
         what: Fetch,
         /// The latest head that was announced, by `source` if that is set, for the functions of [`crate::chain`].
         head: Option<Head>,
-        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`]. With `None` the
-        /// beacon nodes are asked by their ranks.
+        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`]. With `None`
+        /// the beacon nodes are asked by their ranks.
         source: Option<BeaconNodeId>,
     },
     /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `Surveyed`. With several beacon

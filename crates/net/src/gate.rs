@@ -1,4 +1,5 @@
-//! Allows connections only with the cluster's peers and the guests of subprotocols, from visitors, and to configured relays (docs/protocol/wire.md 2.2).
+//! Allows connections only with the cluster's peers and the guests of subprotocols, from visitors, and to configured relays
+//! (docs/protocol/wire.md 2.2).
 //!
 //! The check runs when the security handshake has proved the peer's identity.
 

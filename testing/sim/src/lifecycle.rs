@@ -1,8 +1,8 @@
-//! Worlds that play the lifecycle of a cluster by epochs: changes, backups, restores, snapshots, exits, the brake, kills, failing disks, homes
-//! without an open port, and a liar (docs/protocol/simulator.md).
+//! Worlds that play the lifecycle of a cluster by epochs: changes, backups, restores, snapshots, exits, the brake, kills, failing disks,
+//! homes without an open port, and a liar (docs/protocol/simulator.md).
 //!
-//! Each node runs the product's `change::start`, `change::switch` and `change::lifecycle::Lifecycle`, with its ends, parcels, waits and ledger.
-//! Ceremonies and duties are abstract, disks are values, and backups are their copies.
+//! Each node runs the product's `change::start`, `change::switch` and `change::lifecycle::Lifecycle`, with its ends, parcels, waits and
+//! ledger. Ceremonies and duties are abstract, disks are values, and backups are their copies.
 
 mod changes;
 mod checker;

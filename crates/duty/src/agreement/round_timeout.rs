@@ -63,8 +63,8 @@ impl RoundTimeout {
 
     /// The doublings with which the next instance begins, after a round that has decided within `took_ns`.
     ///
-    /// They are those that this round has needed, so an outage teaches nothing, and one quick round takes back only one. They are never more
-    /// than this instance had, so a Byzantine leader that delays its round to the last moment does not raise them.
+    /// They are those that this round has needed, so an outage teaches nothing, and one quick round takes back only one. They are never
+    /// more than this instance had, so a Byzantine leader that delays its round to the last moment does not raise them.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

@@ -1,4 +1,5 @@
-//! The task that drives the node lifecycle (`change::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the actions.
+//! The task that drives the node lifecycle (`change::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the
+//! actions.
 
 mod jobs;
 mod keys;

@@ -263,7 +263,8 @@ impl Embedded {
         }));
     }
 
-    /// The proposer's preferences and what it shows to builders, the payload and the votes on it, since Gloas. A builder's payload is no duty.
+    /// The proposer's preferences and what it shows to builders, the payload and the votes on it, since Gloas. A builder's payload is no
+    /// duty.
     fn add_payload(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         if self.spec.fork_at(self.spec.epoch_of(slot)) < Fork::Gloas {
             return;

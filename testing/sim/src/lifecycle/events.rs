@@ -147,8 +147,8 @@ impl World {
         machines.count() == 1 && Some(operator) != self.liar
     }
 
-    /// Returns whether the machine is replaced. No disk takes the last copy of a share that signs with it. It may take that of a share which
-    /// waits for its switch.
+    /// Returns whether the machine is replaced. No disk takes the last copy of a share that signs with it. It may take that of a share
+    /// which waits for its switch.
     fn replace_machine(&mut self, at: usize, other: Machine) -> bool {
         let lost = std::mem::replace(&mut self.machines[at], other);
         let signing = (0..self.locks.len())

@@ -1,5 +1,5 @@
-//! Drives the product's [`Lifecycle`](lifecycle::Lifecycle) on a machine, as the node's task does: it gathers the facts, and carries the actions out
-//! on the disk.
+//! Drives the product's [`Lifecycle`](lifecycle::Lifecycle) on a machine, as the node's task does: it gathers the facts, and carries the
+//! actions out on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -209,7 +209,7 @@ fn of_trouble(trouble: &Trouble, nicknames: &Nicknames) -> Cause {
 fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cause {
     let title = nicknames.apply(&change.title);
     let is_own = status.node.operator.as_ref() == Some(&change.author);
-    let node_state = if change.waits_for_me {
+    let progress = if change.waits_for_me {
         " waits for you. Run `phalanx fleet approve`".to_owned()
     } else if is_own && change.state.ends_with("collect the files") {
         " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
@@ -221,8 +221,8 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     } else {
         format!(" is {}", nicknames.apply(&change.state))
     };
-    let text = format!("A suggestion to {title}{node_state}.");
-    Cause { meaning: format!("{}{node_state}", rows::without_counts(&title)), text }
+    let text = format!("A suggestion to {title}{progress}.");
+    Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
 }
 
 #[cfg(test)]

@@ -173,7 +173,7 @@ mod tests {
             version: FormatVersion::V1_10,
             dkg_algorithm: "default".to_owned(),
             validators: 200,
-            records: (1..=4).map(record).collect(),
+            enrs: (1..=4).map(record).collect(),
             wallets: Vec::new(),
             creator: None,
         };

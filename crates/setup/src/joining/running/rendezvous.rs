@@ -1,7 +1,7 @@
 //! Nodes that can be reached let a newcomer through to the node that has invited it (docs/protocol/joining.md).
 //!
-//! The inviting node names them as relays in the invitation, and asks them in a subprotocol to take the invitation's key as a guest. It asks
-//! again and again, so they store nothing, and a restart on either side loses nothing.
+//! The inviting node names them as relays in the invitation, and asks them in a subprotocol to take the invitation's key as a guest. It
+//! asks again and again, so they store nothing, and a restart on either side loses nothing.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
