@@ -56,7 +56,7 @@ impl DutyState {
         let undecided = || agreement.filter(|agreement| self.is_agreeing() && agreement.decided.is_none());
         match timer {
             Timer::Round => undecided()?.instance.deadline(),
-            Timer::Patience => undecided()?.patience.check_at,
+            Timer::Patience => undecided()?.round_timeout.check_at,
             Timer::Follow => undecided()?.follow_at,
             Timer::OwnBlock => undecided()?.own.compare_at,
             Timer::WeakerRules => undecided()?.relax_at,
