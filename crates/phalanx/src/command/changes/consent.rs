@@ -550,7 +550,8 @@ fn require_able(
         "checking this node's key shares of {}",
         count(pending_changes.lock.validators.len(), "validator")
     );
-    let shares = signing.sources(node, &pending_changes.lock)?.for_change()?;
+    let sources = signing.sources(node, &pending_changes.lock)?;
+    let shares = sources.for_change()?;
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;

@@ -18,7 +18,7 @@ use tokio::task::block_in_place;
 
 use super::pending::{self, PendingInvitation};
 use super::question::{
-    Admission, Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
+    Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
 use super::rendezvous::{Rendezvous, in_subprotocol};
 use crate::Error;
@@ -166,16 +166,16 @@ impl Inviter {
                     question.answer(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
                 }
                 Ok(Request::Join { member, declines }) => {
-                    let Some(mut admission) = block_in_place(|| admit(stored, pending, member, declines))?
+                    let Some(mut join_answer) = block_in_place(|| admit(stored, pending, member, declines))?
                     else {
                         continue;
                     };
-                    if admission.refused.is_none() {
-                        admission.peers = self.peers().await;
-                        admission.has_exit_record =
+                    if join_answer.refused.is_none() {
+                        join_answer.peers = self.peers().await;
+                        join_answer.has_exit_record =
                             block_in_place(|| self.data.path(names::EXIT_RECORD).exists());
                     }
-                    question.answer(to_json(&admission));
+                    question.answer(to_json(&join_answer));
                 }
                 Err(_) => {}
             }
@@ -248,9 +248,9 @@ fn admit(
     served: &PendingInvitation,
     member: Member,
     declines: bool,
-) -> Result<Option<Admission>, Error> {
+) -> Result<Option<JoinAnswer>, Error> {
     let now = unix_now();
-    let refuse = |why: String| Ok(Some(Admission { refused: Some(why), ..Admission::default() }));
+    let refuse = |why: String| Ok(Some(JoinAnswer { refused: Some(why), ..JoinAnswer::default() }));
     let Ok((member, record)) = member.read() else {
         return refuse("this node's record is not valid".to_owned());
     };
@@ -297,5 +297,5 @@ fn admit(
         return refuse("another node has used this invitation. Tell the operator who sent it".to_owned());
     }
     let statements = stored.board.entry(id).into_iter().flat_map(Entry::statements).cloned().collect();
-    Ok(Some(Admission { statements, ..Admission::default() }))
+    Ok(Some(JoinAnswer { statements, ..JoinAnswer::default() }))
 }

@@ -19,7 +19,7 @@ use store::{cluster_files, directory, exit_record, fees, names};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::question::{
-    Admission, Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
+    Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
 use crate::Error;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
@@ -337,14 +337,14 @@ impl Admission {
             if let Some(answer) =
                 self.call.ask(&Request::Join { member: self.me.clone(), declines: false }).await
             {
-                let admission: Admission = serde_json::from_slice(&answer).map_err(|_| {
+                let join_answer: JoinAnswer = serde_json::from_slice(&answer).map_err(|_| {
                     failed("the inviting node runs another release: all operators need the same one")
                 })?;
                 // The record belongs to the terms, so it has to be there before the suggestion is.
-                if admission.has_exit_record && self.suggestion().is_none() {
+                if join_answer.has_exit_record && self.suggestion().is_none() {
                     self.newcomer.fetch_exit_record(&mut self.call).await?;
                 }
-                self.take(admission)?;
+                self.take(join_answer)?;
                 sleep(PAUSE).await;
             }
         }
@@ -381,7 +381,7 @@ impl Admission {
         PeerIndex(share.map_or(u8::MAX, |share| share.number() - 1))
     }
 
-    fn take(&mut self, Admission { statements, peers, refused, .. }: Admission) -> Result<(), Error> {
+    fn take(&mut self, JoinAnswer { statements, peers, refused, .. }: JoinAnswer) -> Result<(), Error> {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }

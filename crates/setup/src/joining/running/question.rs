@@ -29,7 +29,7 @@ pub(super) enum Document {
     Lock,
     /// The signed registrations that have replaced those of the lock.
     Fees,
-    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`Admission`] names it.
+    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`JoinAnswer`] names it.
     ExitRecord,
 }
 
@@ -38,13 +38,13 @@ pub(super) enum Document {
 pub(super) enum Request {
     /// The answer is the bytes from there on. The last part is shorter than [`PART_BYTES`].
     Part { document: Document, from: usize },
-    /// The answer is a [`Admission`]. The first record that comes uses the invitation up.
+    /// The answer is a [`JoinAnswer`]. The first record that comes uses the invitation up.
     Join { member: Member, declines: bool },
 }
 
 /// Where the suggestion of a newcomer stands.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Admission {
+pub(super) struct JoinAnswer {
     /// The suggestion, and then all that was said about it.
     pub(super) statements: Vec<Statement>,
     /// Addresses, each with the position of its operator.
@@ -79,7 +79,7 @@ mod tests {
             r#"{"statements":[],"peers":[],"refused":null,"has_exit_record":true}"#,
         ] {
             assert_eq!(
-                to_json(&serde_json::from_str::<Admission>(json).expect("it is read")),
+                to_json(&serde_json::from_str::<JoinAnswer>(json).expect("it is read")),
                 json.as_bytes()
             );
         }
