@@ -11,7 +11,7 @@ mod verifier;
 pub(crate) use coefficients::Coefficients;
 pub use keys::decode_keys;
 pub use sharings::{CompressedSharing, decode_sharings};
-pub(crate) use verifier::{Entry, Verifier, is_sound};
+pub(crate) use verifier::{Entry, Verifier, is_nonzero_in_subgroup};
 
 use blst::min_pk;
 
@@ -56,7 +56,7 @@ pub fn verify_batch_with_hashes(
         }
     }
 
-    let are_valid = verifier.judge_unchecked(&entries);
+    let are_valid = verifier.check_subgroup_and_verify_each(&entries);
     let mut results = vec![None; claims.len()];
     for (index, entry) in entries.iter().enumerate() {
         if are_valid[index] {

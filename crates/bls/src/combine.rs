@@ -8,7 +8,7 @@ use std::fmt;
 
 use blst::min_pk;
 
-use crate::batch::{Coefficients, Entry, Verifier, is_sound};
+use crate::batch::{Coefficients, Entry, Verifier, is_nonzero_in_subgroup};
 use crate::lagrange::Quorum;
 use crate::native::points::{Curve, G2};
 use crate::{GroupPublicKey, GroupSignature, HashedMessage, PartialSignature, ShareIndex, SharePublicKey};
@@ -134,18 +134,17 @@ impl<'a> Combination<'a> {
     /// Returns the tasks that need a search for invalid partial signatures. Tasks with too few partial signatures are not returned.
     fn combine_optimistically(&mut self) -> Vec<usize> {
         let all_tasks: Vec<usize> = (0..self.tasks.len()).collect();
-        let mut candidates = self.candidates(&all_tasks, PartialStatus::Untested);
+        let mut candidates = self.combine_partials(&all_tasks, PartialStatus::Untested);
         let mut failed = Vec::new();
         let mut entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
-        let are_valid = match self.verifier.all_hold_unchecked(&entries) {
-            Some(are_valid) => are_valid,
-            None => {
-                // At least one result is the identity or outside the subgroup. Set those results aside, and verify the rest.
-                (candidates, failed) =
-                    candidates.into_iter().partition(|candidate| is_sound(&candidate.signature));
-                entries.retain(|entry| is_sound(&entry.signature));
-                self.verifier.all_hold(&entries)
-            }
+        let are_valid = if let Some(verdict) = self.verifier.check_subgroup_and_verify_all(&entries) {
+            verdict
+        } else {
+            // At least one result is the identity or outside the subgroup. Set those results aside, and verify the rest.
+            failed
+                .extend(candidates.extract_if(.., |candidate| !is_nonzero_in_subgroup(&candidate.signature)));
+            entries.retain(|entry| is_nonzero_in_subgroup(&entry.signature));
+            self.verifier.all_hold(&entries)
         };
         for candidate in &candidates {
             self.tasks[candidate.task].checks += 1;
@@ -160,18 +159,19 @@ impl<'a> Combination<'a> {
     }
 
     /// Combines each task's partial signatures that have `status`. Skips the tasks that have fewer than the threshold.
-    fn candidates(&mut self, tasks: &[usize], status: PartialStatus) -> Vec<Candidate> {
-        let mut combined_tasks = Vec::with_capacity(tasks.len());
-        let mut sums = Vec::with_capacity(tasks.len());
-        for index in tasks {
+    fn combine_partials(&mut self, task_indices: &[usize], status: PartialStatus) -> Vec<Candidate> {
+        let mut combined_tasks = Vec::with_capacity(task_indices.len());
+        let mut sums = Vec::with_capacity(task_indices.len());
+        for index in task_indices {
             let task = &self.tasks[*index];
             let available = task.shares_with(status);
             let threshold = usize::from(self.threshold);
-            let quorum = self
+            let cached_quorum = self
                 .quorums
                 .entry(available)
-                .or_insert_with_key(|available| Quorum::cheapest(threshold, available));
-            if let Some(quorum) = quorum {
+                .or_insert_with_key(|shares| Quorum::cheapest(threshold, shares));
+            // There is no quorum if fewer shares than the threshold are available.
+            if let Some(quorum) = cached_quorum {
                 sums.push(task.interpolate(quorum, status));
                 combined_tasks.push(*index);
             }

@@ -106,7 +106,9 @@ impl Commitment {
     /// [`Error::PublicKey`]: the share is zero. This never happens by chance, but a malicious dealer can cause it.
     pub fn share_key(&self, share: ShareIndex) -> Result<SharePublicKey, Error> {
         let points: Vec<_> = self.0.iter().map(|point| point.0.into()).collect();
-        let value = Lagrange::of_coefficients(share.number(), points.len()).interpolate::<G1>(&points);
+        // The value is the weighted sum of the points, with the weights 1, x, x², … for the share number x.
+        let powers = Lagrange::of_coefficients(share.number(), points.len());
+        let value = powers.interpolate::<G1>(&points);
         PublicKey::from_projective(&value).map(SharePublicKey)
     }
 

@@ -37,7 +37,7 @@ impl Lagrange {
     /// so on.
     pub(crate) fn of_coefficients(place: u8, count: usize) -> Lagrange {
         let next_power = |weight: &i64| {
-            weight.checked_mul(place.into()).filter(|next| next.unsigned_abs() < Digits::LIMIT)
+            weight.checked_mul(place.into()).filter(|next| next.unsigned_abs() < Digits::MAGNITUDE_LIMIT)
         };
         let weights: Vec<i64> = successors(Some(1), next_power).take(count).collect();
         if weights.len() == count {
@@ -101,10 +101,10 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Picks the `threshold` shares that are cheapest to interpolate. Returns `None` if `available` has too few shares, which must be
-    /// distinct.
+    /// Picks the `threshold` shares that are cheapest to interpolate. The shares in `available` must be distinct. Returns `None` if there
+    /// are too few shares.
     ///
-    /// The search stops at the first subset that needs no division, because searching further would cost more than it could save.
+    /// The search stops at the first subset that costs less than one division. Searching further would cost more than it could save.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {
@@ -156,7 +156,7 @@ fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
         .into_iter()
         .map(|(numerator, denominator)| numerator.checked_mul(common_denominator / denominator))
         .collect::<Option<Vec<i64>>>()?;
-    let in_range = |integer: &i64| integer.unsigned_abs() < Digits::LIMIT;
+    let in_range = |integer: &i64| integer.unsigned_abs() < Digits::MAGNITUDE_LIMIT;
     if !weights.iter().all(in_range) || !in_range(&common_denominator) {
         return None;
     }
@@ -193,13 +193,14 @@ fn sum<C: Curve>(weights: &[i64], points: &[C::Affine]) -> C::Projective {
     let length = terms.iter().map(|(digits, ..)| digits.length()).max().unwrap_or(0);
     let mut total = C::Projective::default();
     for bit in (0..length).rev() {
+        // The total is still zero at the highest bit, and needs no doubling there.
         if bit + 1 < length {
             total = C::double(&total);
         }
         for (digits, point, negated) in &terms {
-            if digits.plus >> bit & 1 == 1 {
+            if (digits.plus & (1 << bit)) != 0 {
                 total = C::add(&total, point);
-            } else if digits.minus >> bit & 1 == 1 {
+            } else if (digits.minus & (1 << bit)) != 0 {
                 total = C::add(&total, negated);
             }
         }
@@ -223,25 +224,31 @@ struct Digits {
 }
 
 impl Digits {
-    /// The bound on a weight's absolute value, below which three times the value still fits into 64 bits.
-    const LIMIT: u64 = 1 << 62;
+    /// A weight's absolute value must be below this limit. [`Digits::of`] triples the value, and the result must fit into 64 bits.
+    const MAGNITUDE_LIMIT: u64 = 1 << 62;
 
     /// Converts an integer to signed digits. Uses the non-adjacent form (NAF) if it has fewer non-zero digits than plain binary.
     fn of(value: i64) -> Digits {
         let magnitude = value.unsigned_abs();
-        // For a number n, the NAF has its non-zero digits where n and 3n differ, shifted down by one bit.
-        let carries = magnitude ^ (3 * magnitude);
-        let mut digits = Digits { plus: ((3 * magnitude) & carries) >> 1, minus: (magnitude & carries) >> 1 };
+        // n = (3n − n) / 2. Subtract bit by bit: a bit that only 3n has gives the digit +1, and a bit that only n has gives the digit −1.
+        // The shift divides by two. The result is the NAF.
+        let tripled = 3 * magnitude;
+        let differing_bits = magnitude ^ tripled;
+        let plus = (tripled & differing_bits) >> 1;
+        let minus = (magnitude & differing_bits) >> 1;
+        let mut digits = Digits { plus, minus };
         if digits.count() >= magnitude.count_ones() {
             digits = Digits { plus: magnitude, minus: 0 };
         }
         if value < 0 { Digits { plus: digits.minus, minus: digits.plus } } else { digits }
     }
 
+    /// Returns the number of non-zero digits.
     fn count(&self) -> u32 {
         (self.plus | self.minus).count_ones()
     }
 
+    /// Returns the number of digits, without leading zeros.
     fn length(&self) -> u32 {
         u64::BITS - (self.plus | self.minus).leading_zeros()
     }
@@ -268,9 +275,10 @@ impl Iterator for Subsets<'_> {
         let mut positions = self.next.take()?;
         let subset = positions.iter().map(|position| self.all[*position]).collect();
         let unchosen_count = self.all.len() - positions.len();
-        // Find the last position that can still increase. Increase it by one, and put all later positions directly after it.
-        if let Some(moving) = (0..positions.len()).rev().find(|slot| positions[*slot] < slot + unchosen_count)
-        {
+        // The position at `index` must leave room for the later positions, so it can be at most `index + unchosen_count`.
+        let can_increase = |index: &usize| positions[*index] < index + unchosen_count;
+        // Increase the last position that can increase. Put all later positions directly after it.
+        if let Some(moving) = (0..positions.len()).rev().find(can_increase) {
             let start = positions[moving] + 1;
             for (step, position) in positions[moving..].iter_mut().enumerate() {
                 *position = start + step;
@@ -333,7 +341,7 @@ mod tests {
                     small += 1;
                     let largest =
                         weights.iter().chain([&denominator]).map(|weight| weight.unsigned_abs()).max();
-                    assert!(largest < Some(Digits::LIMIT), "{places:?}");
+                    assert!(largest < Some(Digits::MAGNITUDE_LIMIT), "{places:?}");
                 }
             }
         }

@@ -11,15 +11,16 @@
 //!      └── check_sharing ────┘                    ▼              ▼
 //!                                         GroupSignature   culprits: who sent a wrong partial
 //!
-//!  distributed keys: each member deals a Polynomial and sends its Commitment with a Proof
+//!  For a distributed key, each member deals a Polynomial and sends its Commitment with a Proof.
 //!
-//!  verify_batch: many signatures by anyone in one check;  decode_keys: many keys, their subgroup in one check
-//!  decode_sharings: the keys of many validators, each decoded and checked to belong together
-//!  aggregate: the plain sum of the lock file
+//!  verify_batch      verifies many signatures in one check
+//!  decode_keys       decodes many public keys, with one subgroup check for all keys
+//!  decode_sharings   decodes many validators' keys, and checks that each validator's share keys match its group key
+//!  aggregate         adds signatures without weights, as the cluster lock requires
 //! ```
 //!
-//! **Never here:** types of Ethereum (a root is 32 bytes), clocks, sockets, disks, threads, or a source of
-//! randomness: callers supply bytes or a seed.
+//! This crate has no Ethereum types: a root is just 32 bytes. The crate uses no clock, socket, disk or thread. Callers supply all
+//! randomness, as bytes or as a seed.
 //!
 //! **Terms.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made with a
 //! share. A *group* signature belongs to the whole key, which no node has. The *threshold* is the number of shares that determine the key,
@@ -60,6 +61,6 @@ pub use public::{GroupPublicKey, PublicKey, SharePublicKey};
 pub use secret::SecretKey;
 pub use sharing::{check_sharing, interpolate_public, recover, split};
 pub use signature::{
-    GroupSignature, PartialSignature, Signature, aggregate, aggregate_partials, decode_beside,
+    GroupSignature, PartialSignature, Signature, aggregate, aggregate_partials, decode_with_quorums,
     fast_aggregate_verify,
 };

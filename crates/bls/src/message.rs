@@ -37,7 +37,7 @@ impl HashedMessage {
         Signature(self.0.into())
     }
 
-    /// The reverse of [`HashedMessage::to_point`].
+    /// Reverses [`HashedMessage::to_point`]. `point` is not a real signature. The type [`Signature`] only serves to carry a point of G2.
     pub fn from_point(point: Signature) -> HashedMessage {
         HashedMessage(point.0.into())
     }
@@ -54,10 +54,10 @@ impl HashedMessage {
 }
 
 /// Signs each message with its key, in order. The results equal those of [`SecretKey::sign`], but are slightly faster to compute.
-pub fn sign_each<'a>(signed: impl IntoIterator<Item = (&'a SecretKey, &'a HashedMessage)>) -> Vec<Signature> {
+pub fn sign_each<'a>(pairs: impl IntoIterator<Item = (&'a SecretKey, &'a HashedMessage)>) -> Vec<Signature> {
     let mut points = Vec::new();
-    for (key, message) in signed {
-        let message_point = G2::add(&blst_p2::default(), &message.0);
+    for (key, message) in pairs {
+        let message_point = G2::to_projective(&message.0);
         points.push(G2::multiply(&message_point, &key.to_scalar()));
     }
     to_signatures(&points)

@@ -1,13 +1,15 @@
 //! A Schnorr proof that a dealer knows the secret behind its commitment (FROST, Komlo and Goldberg 2020, figure 1, round 1). The proof
 //! keeps a dealer from choosing a key that cancels the other dealers' keys.
 //!
-//! The challenge is the hash of `dealer ‖ 0 ‖ A₀ ‖ R`. The zero byte is FROST's context, which is always 0 on the wire
-//! (docs/protocol/wire.md 6.4). Instead, the signed broadcast that carries a proof binds the proof to its ceremony.
+//! The challenge is the hash of `dealer ‖ 0 ‖ A₀ ‖ R`, where A₀ is the commitment's first point and R is the public nonce.
+//!
+//! The zero byte is FROST's context. A context normally binds a proof to one ceremony, but on the wire the context is always 0
+//! (docs/protocol/wire.md 6.4). The signed broadcast that carries the proof provides that binding instead.
 
 use blst::blst_p1_affine;
 use zeroize::Zeroizing;
 
-use crate::native::public_multiples::LongSum;
+use crate::native::public_multiples::TwoTermSum;
 use crate::native::{Scalar, hash_to_scalar};
 use crate::{Commitment, Error, Polynomial, PublicKey, SecretKey, ShareIndex};
 
@@ -43,11 +45,12 @@ impl Polynomial {
 }
 
 /// Verifies a dealer's proofs of knowledge, and returns one result per proof. Verifying many proofs together is faster.
-pub fn are_proved(dealer: ShareIndex, openings: &[(&Commitment, &Proof)]) -> Vec<bool> {
-    let sums: Vec<LongSum> = openings.iter().map(|(commitment, proof)| nonce_of(commitment, proof)).collect();
-    let nonces = LongSum::values(&sums);
-    let mut results = Vec::with_capacity(openings.len());
-    for ((commitment, proof), nonce) in openings.iter().zip(nonces) {
+pub fn are_proved(dealer: ShareIndex, claims: &[(&Commitment, &Proof)]) -> Vec<bool> {
+    let formulas: Vec<TwoTermSum> =
+        claims.iter().map(|(commitment, proof)| formula_for_nonce(commitment, proof)).collect();
+    let nonces = TwoTermSum::evaluate_all(&formulas);
+    let mut results = Vec::with_capacity(claims.len());
+    for ((commitment, proof), nonce) in claims.iter().zip(nonces) {
         // The identity is never a valid nonce.
         if nonce == blst_p1_affine::default() {
             results.push(false);
@@ -60,15 +63,18 @@ pub fn are_proved(dealer: ShareIndex, openings: &[(&Commitment, &Proof)]) -> Vec
 }
 
 /// Returns the sum that recovers a proof's public nonce: R = response·G − challenge·A₀, where A₀ is the commitment's first point.
-fn nonce_of(commitment: &Commitment, proof: &Proof) -> LongSum {
+fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     let zero = Scalar::from_u64(0);
     let point = commitment.constant().0.into();
+    // Both numbers are public. They are parsed as secret keys only to check that they are non-zero and below the group order.
     match (SecretKey::from_bytes(&proof.challenge), SecretKey::from_bytes(&proof.response)) {
-        (Ok(claimed), Ok(response)) => {
-            LongSum { point, factor: zero.subtract(&claimed.to_scalar()), of_generator: response.to_scalar() }
-        }
+        (Ok(sent_challenge), Ok(response)) => TwoTermSum {
+            point,
+            factor: zero.subtract(&sent_challenge.to_scalar()),
+            generator_factor: response.to_scalar(),
+        },
         // For a malformed proof, return a sum that equals the identity, which the caller rejects.
-        _ => LongSum { point, factor: zero.clone(), of_generator: zero },
+        _ => TwoTermSum { point, factor: zero.clone(), generator_factor: zero },
     }
 }
 

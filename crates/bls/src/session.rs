@@ -12,18 +12,20 @@ use crate::{Error, PublicKey, SecretKey, Signature};
 const BASIC_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_NUL_";
 
 impl SecretKey {
-    /// Returns the Diffie-Hellman shared secret of this key and `with`, as a compressed point. Derive an encryption key from the result
+    /// Returns the Diffie-Hellman shared secret of this key and `their_key`, as a compressed point. Derive an encryption key from the
+    /// result
     /// instead of using it directly.
     ///
     /// # Errors
     /// None in practice: a key times a secret is never the identity.
-    pub fn agree(&self, with: &PublicKey) -> Result<Zeroizing<[u8; 48]>, Error> {
-        let theirs = G1::add(&Default::default(), &with.0.into());
+    pub fn agree(&self, their_key: &PublicKey) -> Result<Zeroizing<[u8; 48]>, Error> {
+        let theirs = G1::to_projective(&their_key.0.into());
         let shared = PublicKey::from_projective(&G1::multiply(&theirs, &self.to_scalar()))?;
         Ok(Zeroizing::new(shared.to_bytes()))
     }
 
-    /// Signs a message of a ceremony.
+    /// Signs a message of a ceremony with the *basic* BLS scheme. That scheme has its own domain separation tag, so the signature is never
+    /// valid on the beacon chain.
     pub fn sign_basic(&self, message: &[u8]) -> Signature {
         Signature(self.0.sign(message, BASIC_TAG, &[]))
     }

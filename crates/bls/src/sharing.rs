@@ -32,8 +32,8 @@ pub fn split(
 /// # Errors
 /// There are no shares, a share is given twice, or the result is zero.
 pub fn recover(shares: &[(ShareIndex, SecretKey)]) -> Result<SecretKey, Error> {
-    let places = distinct(shares.iter().map(|(share, _)| *share))?;
-    let weights = lagrange::wide_weights(0, &places);
+    let share_numbers = distinct_share_numbers(shares.iter().map(|(share, _)| *share))?;
+    let weights = lagrange::wide_weights(0, &share_numbers);
     let secret = shares
         .iter()
         .zip(&weights)
@@ -47,12 +47,12 @@ pub fn recover(shares: &[(ShareIndex, SecretKey)]) -> Result<SecretKey, Error> {
 /// There are no shares, a share is given twice, or `threshold` is not between 1 and the number of shares. [`Error::PublicKey`]: the result
 /// is the identity, so the keys are not a valid sharing.
 pub fn interpolate_public(shares: &[(ShareIndex, PublicKey)], threshold: u8) -> Result<PublicKey, Error> {
-    let places = distinct(shares.iter().map(|(share, _)| *share))?;
+    let share_numbers = distinct_share_numbers(shares.iter().map(|(share, _)| *share))?;
     let count = u8::try_from(shares.len()).map_err(|_| Error::TooManyShares { count: shares.len() })?;
     check_threshold(threshold, count)?;
     let threshold = usize::from(threshold);
     let points: Vec<_> = shares[..threshold].iter().map(|(_, key)| key.0.into()).collect();
-    let sum = Lagrange::new(0, &places[..threshold]).interpolate::<G1>(&points);
+    let sum = Lagrange::new(0, &share_numbers[..threshold]).interpolate::<G1>(&points);
     PublicKey::from_projective(&sum)
 }
 
@@ -61,23 +61,24 @@ pub fn interpolate_public(shares: &[(ShareIndex, PublicKey)], threshold: u8) -> 
 /// The shares are in order from share 1. They must lie on one polynomial of degree `threshold − 1`, whose value at 0 is the group key.
 ///
 /// # Errors
-/// [`Error::ForeignShare`] and [`Error::ForeignGroup`]: the sharing was made wrongly or altered. [`Error::Threshold`]
-/// and [`Error::TooManyShares`]: `threshold` is not from 1 to the number of shares, or that is above 255.
+/// [`Error::ForeignShare`] and [`Error::ForeignGroup`]: the sharing was made wrongly or altered. [`Error::Threshold`]: `threshold` is not
+/// from 1 to the number of shares. [`Error::TooManyShares`]: there are more than 255 shares.
 pub fn check_sharing(group: &GroupPublicKey, shares: &[SharePublicKey], threshold: u8) -> Result<(), Error> {
     let count = u8::try_from(shares.len()).map_err(|_| Error::TooManyShares { count: shares.len() })?;
     check_threshold(threshold, count)?;
     // The first `threshold` shares determine the polynomial. Every other share, and the group key, must lie on that polynomial.
-    let places: Vec<u8> = (1..=threshold).collect();
-    let (base, rest) = shares.split_at(usize::from(threshold));
-    let base: Vec<_> = base.iter().map(|key| key.0.0.into()).collect();
-    let other_shares = (1..=count).filter_map(ShareIndex::new).skip(places.len());
+    let share_numbers: Vec<u8> = (1..=threshold).collect();
+    let (first_keys, rest) = shares.split_at(usize::from(threshold));
+    let point_of = |key: &PublicKey| blst::blst_p1_affine::from(key.0);
+    let first_points: Vec<_> = first_keys.iter().map(|key| point_of(&key.0)).collect();
+    let other_shares = (1..=count).filter_map(ShareIndex::new).skip(share_numbers.len());
     for (share, key) in other_shares.zip(rest) {
-        let lagrange = Lagrange::new(share.number(), &places);
-        if !lagrange.passes_through::<G1>(&base, &key.0.0.into()) {
+        let lagrange = Lagrange::new(share.number(), &share_numbers);
+        if !lagrange.passes_through::<G1>(&first_points, &point_of(&key.0)) {
             return Err(Error::ForeignShare(share));
         }
     }
-    if Lagrange::new(0, &places).passes_through::<G1>(&base, &group.0.0.into()) {
+    if Lagrange::new(0, &share_numbers).passes_through::<G1>(&first_points, &point_of(&group.0)) {
         Ok(())
     } else {
         Err(Error::ForeignGroup)
@@ -89,13 +90,13 @@ fn check_threshold(threshold: u8, shares: u8) -> Result<(), Error> {
 }
 
 /// Returns the shares' numbers in the given order. Fails if there are no shares, or if a share occurs twice.
-fn distinct(shares: impl Iterator<Item = ShareIndex>) -> Result<Vec<u8>, Error> {
-    let mut places = Vec::new();
+fn distinct_share_numbers(shares: impl Iterator<Item = ShareIndex>) -> Result<Vec<u8>, Error> {
+    let mut share_numbers = Vec::new();
     for share in shares {
-        if places.contains(&share.number()) {
+        if share_numbers.contains(&share.number()) {
             return Err(Error::DuplicateShare(share));
         }
-        places.push(share.number());
+        share_numbers.push(share.number());
     }
-    if places.is_empty() { Err(Error::Empty) } else { Ok(places) }
+    if share_numbers.is_empty() { Err(Error::Empty) } else { Ok(share_numbers) }
 }

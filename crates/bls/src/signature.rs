@@ -128,22 +128,23 @@ impl fmt::Debug for PartialSignature {
 
 /// Decodes one share's signatures of several messages, with the same results as [`PartialSignature::from_bytes`].
 ///
-/// For each message, `quorums` holds the decoded signatures of a threshold of other shares, always the same shares. Where it is cheaper,
-/// this function interpolates the expected signature and compares its encoding, instead of decoding. In a cluster of four, that takes a
-/// quarter of the time.
+/// `quorums` has one list per message, with the decoded signatures of a threshold of other shares. All lists must name the same shares.
+///
+/// Those signatures determine what `share` should have signed. If interpolation is cheaper than decoding, this function interpolates the
+/// expected signature and compares its encoding with the given bytes. In a cluster of four, that takes a quarter of the time.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.
-pub fn decode_beside(
+pub fn decode_with_quorums(
     share: ShareIndex,
     signatures: &[&[u8; 96]],
     quorums: &[Vec<PartialSignature>],
 ) -> Vec<Result<PartialSignature, Error>> {
     assert_eq!(signatures.len(), quorums.len(), "a quorum for each message");
     let first_quorum = quorums.first().map_or(&[][..], Vec::as_slice);
-    let places: Vec<u8> = first_quorum.iter().map(|partial| partial.share.number()).collect();
-    let lagrange = Lagrange::new(share.number(), &places);
-    if places.is_empty() || lagrange.cost() > DECODING_COST {
+    let share_numbers: Vec<u8> = first_quorum.iter().map(|partial| partial.share.number()).collect();
+    let lagrange = Lagrange::new(share.number(), &share_numbers);
+    if share_numbers.is_empty() || lagrange.cost() > DECODING_COST {
         return signatures.iter().map(|bytes| PartialSignature::from_bytes(share, bytes)).collect();
     }
     let mut expected_points = Vec::with_capacity(quorums.len());

@@ -52,27 +52,29 @@ pub struct NewNode {
 pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -> Result<NewCluster, Error> {
     options.check()?;
     let threshold = options.threshold()?;
-    let with_deposits = matches!(secrets, Secrets::New(_));
-    let secrets = secrets.into_keys(randomness)?;
+    let are_keys_new = matches!(secrets, Secrets::New(_));
+    let secret_keys = secrets.into_keys(randomness)?;
     let mut nodes = make_nodes(options, randomness)?;
     let operators = nodes
         .iter()
         .map(|node| OperatorEntry { enr: node.enr.to_string(), ..OperatorEntry::default() })
         .collect();
-    let definition = define(options, secrets.len(), operators, randomness)?.with_hashes()?;
-    // Relays already have a registration for an existing key, and would ignore an older timestamp. Relays also refuse a timestamp from
-    // before genesis.
+    let definition = define(options, secret_keys.len(), operators, randomness)?.with_hashes()?;
+    // Relays refuse a timestamp from before genesis, so a new key is registered at genesis. An existing key is registered at the current
+    // time, because relays ignore a registration that is older than the one they have.
     let genesis_time = options.network.genesis_time;
-    let registered_at = if with_deposits { genesis_time } else { genesis_time.max(options.timestamp) };
+    let registered_at = if are_keys_new { genesis_time } else { genesis_time.max(options.timestamp) };
     let mut validators = Vec::new();
-    for (position, secret) in secrets.iter().enumerate() {
+    for (position, secret) in secret_keys.iter().enumerate() {
         let shares = distribute_shares(secret, threshold, &mut nodes, randomness)?;
         validators.push(validator_entry(
             &definition,
             &options.network,
-            (position, secret),
+            position,
+            secret,
             shares,
-            (with_deposits, registered_at),
+            are_keys_new,
+            registered_at,
         )?);
     }
     let lock = sign_lock(definition, validators, &nodes)?;
@@ -112,25 +114,28 @@ fn distribute_shares(
     Ok(keys)
 }
 
-/// Builds a validator's entry in the lock, and signs its deposits and its builder registration with the whole key.
+/// Builds a validator's entry in the lock. The whole key signs the builder registration. A new key also signs its deposits.
 fn validator_entry(
     definition: &Definition,
     network: &Network,
-    (position, secret): (usize, &SecretKey),
+    position: usize,
+    secret: &SecretKey,
     shares: Vec<ShareKey>,
-    (with_deposits, registered_at): (bool, u64),
+    are_keys_new: bool,
+    registered_at: u64,
 ) -> Result<Validator, Error> {
     let key = GroupKey(PublicKeyBytes(secret.public_key().to_bytes()));
     let messages = definition.activation_messages(position, key, network)?;
-    let sign = |root: Root| SignatureBytes(secret.sign(root.as_bytes()).to_bytes());
+    let sign_root = |root: Root| SignatureBytes(secret.sign(root.as_bytes()).to_bytes());
     let mut deposits = Vec::new();
-    if with_deposits {
+    if are_keys_new {
         for message in &messages.deposits {
-            deposits.push(message.sign(sign(network.deposit_root(message))));
+            let deposit_signature = sign_root(network.deposit_root(message));
+            deposits.push(message.sign(deposit_signature));
         }
     }
     let message = ValidatorRegistration { timestamp: registered_at, ..messages.registration };
-    let signature = sign(network.registration_root(&message));
+    let signature = sign_root(network.registration_root(&message));
     let registration = SignedValidatorRegistration { message, signature };
     Ok(definition.validator(position, key, shares, deposits, registration))
 }

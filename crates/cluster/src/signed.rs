@@ -10,7 +10,8 @@ use eth::{
 
 use crate::GroupKey;
 
-/// The message that a partial signature signs, with the fields needed to publish the message once the signature is complete.
+/// A message that key shares sign. The value holds no signature. The value also has the fields that are needed to publish the message once
+/// its signature is complete.
 #[derive(Clone, Debug)]
 pub enum Signed {
     /// An attestation. The indices are not covered by the signature.
@@ -27,7 +28,7 @@ pub enum Signed {
     /// A block of which a peer has sent only the root. No signer signs this variant. The node takes the block to publish from the consensus
     /// decision.
     BlockRoot {
-        /// The block's slot. The signature covers only its fork, through the domain.
+        /// The block's slot. The slot only selects the fork of the signing domain, so the signature does not prove the slot.
         slot: Slot,
         /// The block's root.
         root: Root,
@@ -149,7 +150,7 @@ impl Signed {
             Signed::Contribution(contribution) => {
                 (DomainType::ContributionAndProof, spec.epoch_of(contribution.slot()))
             }
-            // The domain of an exit always uses the Capella fork version, whatever the epoch (EIP-7044).
+            // `Spec::domain` ignores this epoch, because an exit always uses the Capella fork version (EIP-7044).
             Signed::Exit(exit) => (DomainType::VoluntaryExit, exit.epoch),
             Signed::Payload { slot, .. } => (DomainType::BeaconBuilder, spec.epoch_of(*slot)),
             Signed::PayloadAttestation { data, .. } => (DomainType::PtcAttester, spec.epoch_of(data.slot)),
@@ -160,10 +161,10 @@ impl Signed {
         }
     }
 
-    /// Whether a signature of this message may be sent only to peers that speak the fast protocol.
+    /// Whether a signature of this message may be sent only to peers that speak Phalanx's own *fast protocol*.
     ///
-    /// An older peer cannot decode a bare block root. An older peer would also mistake a block whose payload a node holds for a builder's
-    /// block, and would try to publish that block.
+    /// Two messages are unfit for other peers. The first is a block root without its block, which those peers cannot decode. The second is
+    /// a block whose payload stays at one node. Those peers would treat that block as a builder's block, and would try to publish it.
     pub fn is_for_fast_peers_only(&self) -> bool {
         match self {
             Signed::Block(proposal) => proposal.is_payload_held(),
@@ -171,15 +172,17 @@ impl Signed {
         }
     }
 
-    /// The seat that the message is for.
+    /// Returns the [`Seat`], which tells this signature apart from the validator's other signatures in the same duty.
     pub fn seat(&self, key: GroupKey) -> Seat {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
-                // The first eight bytes of the data's root identify the builder.
+                // A builder request has no subcommittee. The field holds a number for the builder instead: the first eight bytes of the
+                // root of the request's data.
                 let root = request.data.root().0;
-                SubcommitteeIndex(u64::from_le_bytes(std::array::from_fn(|place| root[place])))
+                let first_bytes: [u8; 8] = std::array::from_fn(|index| root[index]);
+                SubcommitteeIndex(u64::from_le_bytes(first_bytes))
             }
             _ => SubcommitteeIndex(0),
         };
@@ -193,12 +196,12 @@ impl Signed {
 
     /// Returns the message's hash tree root in the fork of its slot.
     ///
-    /// The result equals [`Signed::root`] except for aggregates, which Gloas hashes differently. The decoder has already refused aggregates
-    /// of unknown forks.
+    /// The result equals [`Signed::root`] except for aggregates, which Gloas hashes differently.
     pub fn object_root(&self, spec: &Spec) -> Root {
         match self {
             Signed::Aggregate(aggregate) => {
                 let fork = spec.fork_at(spec.epoch_of(aggregate.data().slot));
+                // `root_in` fails only for an unknown fork. The decoder refuses such aggregates, so the fallback is never used.
                 aggregate.root_in(fork).unwrap_or_else(|_| aggregate.root())
             }
             other => other.root(),

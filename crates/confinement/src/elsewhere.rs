@@ -35,17 +35,17 @@ pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 pub fn send_pulse(_child: u32) {}
 
 /// Always fails, because this system does not support confinement.
-pub fn stop_without_pulse() -> io::Result<()> {
+pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())
 }
 
 /// Leaves the process unconfined, because this system does not support confinement.
-pub fn go_on_confined(_right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
+pub fn confine_if_supported(_right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     Ok(())
 }
 
 /// Returns an empty list, because no filter refuses system calls on this system.
-pub fn refused_calls() -> Vec<u32> {
+pub fn take_refused_calls() -> Vec<u32> {
     Vec::new()
 }
 

@@ -2,15 +2,15 @@
 //! must ask a *broker* in another process to open files.
 //!
 //! ```text
-//!   confined process: open, rename, unlink, mkdir ──► seccomp ──► SIGSYS ──► handler ──socket──► broker: the path's Right
-//!                     any other call that is not listed ──────────────────► an error, and a note for the log
+//!   open, rename, unlink, mkdir ──► seccomp ──► SIGSYS ──► handler ──socket──► broker, which checks the access right
+//!   any other call that the filter does not allow ──► fails, and is recorded for the log
 //! ```
 //!
 //! Landlock blocks access to the file system and to other processes. The seccomp filter blocks what Landlock allows on older kernels. The
 //! signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on the
 //! handler.
 //!
-//! **Never here:** which files a node may use (`store::names`, `node::keeper`).
+//! This crate does not decide which files a node may use. `store::names` and `node::keeper` decide that.
 //!
 //! **Read next:** `linux/filter.rs` for the calls that pass, then `linux/broker.rs`.
 

@@ -18,8 +18,8 @@ use rustix::fs::{FileType, Mode, OFlags};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 pub use self::broker::serve;
-pub use self::handler::refused_calls;
-pub use self::pulse::{PULSE, send_pulse, stop_without_pulse};
+pub use self::handler::take_refused_calls;
+pub use self::pulse::{PULSE, send_pulse, start_pulse_watchdog};
 use crate::Right;
 
 /// The Landlock version of Linux 5.13. Using no newer access rights gives the same confinement on every kernel.
@@ -48,7 +48,8 @@ fn try_confining_thread() -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// Returns `why` if the error means that a system call is missing or forbidden. Passes any other error on.
+/// Returns `why` if the error means that a system call is missing or forbidden. An error without an operating system code also means that.
+/// Passes any other error on.
 fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<String>> {
     match error.raw_os_error() {
         None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
@@ -91,12 +92,15 @@ pub fn detach(name: &CStr) -> io::Result<()> {
     if results.contains(&-1) {
         return Err(io::Error::last_os_error());
     }
-    pulse::hold_back()?;
+    pulse::block_pulse_signal()?;
     // Close all inherited descriptors, because Landlock does not restrict files that are already open. An inherited descriptor could be the
     // pipe that carries a passphrase.
-    let names = std::fs::read_dir("/proc/self/fd")?.map(|entry| Ok(entry?.file_name()));
-    for name in names.collect::<io::Result<Vec<_>>>()? {
-        if let Some(descriptor @ 3..) = name.to_str().and_then(|name| name.parse().ok()) {
+    let listing = std::fs::read_dir("/proc/self/fd")?.map(|entry| Ok(entry?.file_name()));
+    for file_name in listing.collect::<io::Result<Vec<_>>>()? {
+        let number: Option<libc::c_int> = file_name.to_str().and_then(|text| text.parse().ok());
+        if let Some(descriptor) = number
+            && descriptor > libc::STDERR_FILENO
+        {
             // SAFETY: nothing in this process owns a descriptor yet. The descriptor of the directory listing is already closed.
             unsafe { libc::close(descriptor) };
         }
@@ -128,7 +132,7 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
 ///
 /// # Errors
 /// The system lacks a resource, or the process has a second thread.
-pub fn go_on_confined(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
+pub fn confine_if_supported(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if obstacle()?.is_some() {
         return Ok(());
     }
@@ -148,7 +152,8 @@ pub fn go_on_confined(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Resu
     serve(&broker_end, right, |_| {});
     let mut status = 0;
     // SAFETY: the call writes only to `status`, which outlives it.
-    let has_exited = unsafe { libc::waitpid(child, &raw mut status, 0) } == child && libc::WIFEXITED(status);
+    let ended_process = unsafe { libc::waitpid(child, &raw mut status, 0) };
+    let has_exited = ended_process == child && libc::WIFEXITED(status);
     if !has_exited {
         return Err(io::Error::other("its confined process was killed"));
     }

@@ -56,13 +56,13 @@ impl CeremonyJournal {
     ) -> Result<(CeremonyJournal, Vec<Entry>), Error> {
         let created = OpenOptions::new().create(true).append(true).mode(0o600).open(path);
         created.and_then(|file| file.sync_all()).map_err(|error| {
-            unusable(
+            journal_error(
                 path,
                 &format!("{error}. If nothing can be written there, name another place with --journal-file"),
             )
         })?;
         sync_directory_of(path)?;
-        let failed = |error| refusal(path, &error);
+        let failed = |error| database_error(path, &error);
         let connection = connect(path).map_err(failed)?;
         let salt = read_salt(path, &connection, ceremony)?;
         let cipher = cipher_of(key, passphrase, salt);
@@ -81,7 +81,7 @@ impl CeremonyJournal {
     /// # Errors
     /// The disk fails or is full.
     pub fn append(&mut self, entries: &[Entry]) -> Result<(), Error> {
-        let failed = |error| refusal(&self.path, &error);
+        let failed = |error| database_error(&self.path, &error);
         let transaction = self.connection.unchecked_transaction().map_err(failed)?;
         for (number, entry) in (self.next..).zip(entries) {
             let payload = Payload { msg: entry, aad: self.ceremony.as_bytes() };
@@ -104,7 +104,7 @@ impl CeremonyJournal {
     /// The file cannot be removed.
     pub fn remove(self) -> Result<(), Error> {
         let CeremonyJournal { path, connection, .. } = self;
-        connection.close().map_err(|(_, error)| refusal(&path, &error))?;
+        connection.close().map_err(|(_, error)| database_error(&path, &error))?;
         fs::remove_file(&path).map_err(|error| Error::io(&path, "remove", error))?;
         // Sync the deletion. The journal holds parts of keys, and must not reappear after a power loss.
         sync_directory_of(&path)
@@ -112,7 +112,7 @@ impl CeremonyJournal {
 
     /// Reads and decrypts all entries, in order.
     fn read(&self) -> Result<Vec<Entry>, Error> {
-        let failed = |error| refusal(&self.path, &error);
+        let failed = |error| database_error(&self.path, &error);
         let mut query =
             self.connection.prepare("SELECT number, sealed FROM entries ORDER BY number").map_err(failed)?;
         let rows = query.query_map((), |row| Ok((row.get::<_, i64>(0)?, row.get::<_, Vec<u8>>(1)?)));
@@ -122,9 +122,11 @@ impl CeremonyJournal {
             let payload = Payload { msg: &sealed, aad: self.ceremony.as_bytes() };
             // A gap in the numbers means that an entry is lost, and a replay without it could contradict what the node has sent.
             let is_in_order = number == expected as i64;
-            let opened = if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            let opened = opened.ok_or_else(|| {
-                unusable(
+            let decrypted =
+                if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
+            // A gap and a failed decryption get the same error.
+            let plaintext = decrypted.ok_or_else(|| {
+                journal_error(
                     &self.path,
                     "it was written with another passphrase or another node's key, or is damaged. Use the key with which the ceremony \
                      began, and its passphrase if it had one (--validator-keys-password-file or --ask-passphrase). If both are right, \
@@ -132,7 +134,7 @@ impl CeremonyJournal {
                      cluster lock",
                 )
             })?;
-            entries.push(Zeroizing::new(opened));
+            entries.push(Zeroizing::new(plaintext));
         }
         Ok(entries)
     }
@@ -168,7 +170,7 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
 
 /// Returns the journal's salt, after checking that the journal belongs to `ceremony`. Stores a random salt in a new journal.
 fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8; 32], Error> {
-    let failed = |error| refusal(path, &error);
+    let failed = |error| database_error(path, &error);
     let known = connection
         .query_row("SELECT hash, salt FROM ceremony", (), |row| {
             Ok((row.get::<_, [u8; 32]>(0)?, row.get::<_, [u8; 32]>(1)?))
@@ -182,27 +184,29 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
                 "it is of another ceremony ({}): finish that one first, or remove the journal",
                 Root(hash)
             );
-            Err(unusable(path, &what))
+            Err(journal_error(path, &what))
         }
         None => {
             let mut salt = [0; 32];
-            getrandom::fill(&mut salt)
-                .map_err(|error| unusable(path, &format!("the system gives no random bytes: {error}")))?;
+            getrandom::fill(&mut salt).map_err(|error| {
+                journal_error(path, &format!("the system gives no random bytes: {error}"))
+            })?;
             connection.execute("INSERT INTO ceremony VALUES (?1, ?2)", (ceremony.0, salt)).map_err(failed)?;
             Ok(salt)
         }
     }
 }
 
-fn refusal(path: &Path, error: &rusqlite::Error) -> Error {
+/// Converts an SQLite error into an error with advice for the operator.
+fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-            unusable(path, "another process takes part in the ceremony with it: stop that one first")
+            journal_error(path, "another process takes part in the ceremony with it: stop that one first")
         }
-        _ => unusable(path, &format!("{error}. {}", database_remedy(error))),
+        _ => journal_error(path, &format!("{error}. {}", database_remedy(error))),
     }
 }
 
-fn unusable(path: &Path, what: &str) -> Error {
+fn journal_error(path: &Path, what: &str) -> Error {
     Error::Journal { path: path.to_owned(), what: what.to_owned() }
 }

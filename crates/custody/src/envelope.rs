@@ -1,7 +1,8 @@
-//! Envelopes encrypt partial signatures so that only one operator's command can read them. The nodes relay an envelope as if it were a list
-//! of signatures.
+//! An *envelope* holds encrypted partial signatures. Only the operator who has the envelope's secret key can read them. The nodes relay an
+//! envelope as if it were a list of signatures.
 //!
-//! An envelope is a 4-byte length, an age file of that length, and zero padding up to a multiple of a signature's length.
+//! An envelope has three parts: a 4-byte length, a ciphertext of that length in the format of the `age` library, and zero padding. The
+//! padding makes the total a multiple of a signature's length.
 
 use std::io::{Read, Write};
 
@@ -30,6 +31,9 @@ impl EnvelopeKey {
     }
 
     /// Encrypts signatures into an envelope. Returns `None` if `recipient` is not a valid public key.
+    ///
+    /// The returned values are not signatures. They are the ciphertext, cut into pieces of a signature's length so that the nodes can relay
+    /// it.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;

@@ -130,7 +130,7 @@ pub enum Error {
     OtherShares {
         /// The file.
         path: PathBuf,
-        /// The hash of the lock to whose key shares the ledger belongs.
+        /// The hash of the cluster lock that the ledger belongs to.
         lock: Root,
         /// The last epoch in which those key shares may sign.
         last: Epoch,

@@ -10,10 +10,10 @@ use eth::{Epoch, Root, SignatureBytes, Spec};
 use futures::future::BoxFuture;
 use slashing::{Behind, Handover, Permit, Refusal, Watermark};
 
-use crate::keyring::Made;
+use crate::keyring::OwnSignature;
 use crate::order::{Message, OrderedMessage};
 use crate::permit::SigningPermit;
-use crate::request::{Answer, Bare, Denial, Point, Request, Signatures};
+use crate::request::{Answer, Denial, Point, ReducedMessage, Request, Signatures};
 use crate::signer_error::SignerError;
 
 type Ask = dyn Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync;
@@ -26,8 +26,8 @@ pub struct CustodyHandle {
 }
 
 impl CustodyHandle {
-    /// Creates a handle for the chain `spec`. `ask` must deliver each request to [`Custody::answer`](crate::Custody::answer).
-    pub fn through(
+    /// Creates a handle. `spec` describes the chain. `ask` must deliver each request to [`Custody::answer`](crate::Custody::answer).
+    pub fn new(
         ask: impl Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync + 'static,
         spec: Arc<Spec>,
     ) -> CustodyHandle {
@@ -38,38 +38,39 @@ impl CustodyHandle {
     ///
     /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
     /// refused.
-    pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<Made, SignerError>> {
+    pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<OwnSignature, SignerError>> {
+        // A message keeps this error unless a later step replaces it. So a missing answer is also reported as `NoShare`.
         let mut results: Vec<_> =
             messages.iter().map(|(key, _)| Err(SignerError::NoShare { key: *key })).collect();
         let Some(spec) = self.spec.get() else { return results };
-        let messages = OrderedMessage::all(messages, spec);
-        // Group equal messages, because signing them together is much faster. A block's bare root has the same signing root as the block,
-        // so the key also says whether the ledger can permit the message.
-        let mut by_root: BTreeMap<(Root, bool), (Option<Bare>, Vec<usize>)> = BTreeMap::new();
-        for (position, message) in messages.iter().enumerate() {
-            let group = by_root.entry((message.signing_root(), message.item().is_some()));
-            match group.or_insert_with(|| (Bare::of(message.message(), spec), Vec::new())) {
-                (Some(_), positions) => positions.push(position),
-                (None, _) => results[position] = Err(SignerError::NotPermitted { key: message.key() }),
-            }
-        }
+        let ordered = OrderedMessage::all(messages, spec);
+
         let mut groups = Vec::new();
         let mut wanted = Vec::new();
-        for ((root, _), (bare, positions)) in by_root {
-            let Some(bare) = bare else { continue };
-            let keys = positions.iter().map(|position| messages[*position].key()).collect();
-            wanted.push((bare, keys));
-            groups.push((root, positions));
+        for ((root, _), positions) in group_equal_messages(&ordered) {
+            let keys: Vec<GroupKey> = positions.iter().map(|position| ordered[*position].key()).collect();
+            if let Some(bare) = ReducedMessage::of(ordered[positions[0]].message(), spec) {
+                wanted.push((bare, keys));
+                groups.push((root, positions));
+            } else {
+                // A running node never signs a registration or a deposit.
+                for (position, key) in positions.into_iter().zip(keys) {
+                    results[position] = Err(SignerError::NotPermitted { key });
+                }
+            }
         }
         let Some(Answer::Signed(signed)) = (self.ask)(Request::Sign(wanted)).await else { return results };
         for ((root, positions), Signatures { hashed, each }) in groups.into_iter().zip(signed) {
-            let message = hashed.map(|Point(point)| Arc::new((root, HashedMessage::from_point(point))));
+            let hashed_root = hashed.map(|Point(point)| Arc::new((root, HashedMessage::from_point(point))));
             for (position, result) in positions.into_iter().zip(each) {
-                let key = messages[position].key();
-                results[position] = match (result, message.clone()) {
-                    (Ok(Point(signature)), Some(message)) => {
-                        Ok(Made { key, bytes: SignatureBytes(signature.to_bytes()), signature, message })
-                    }
+                let key = ordered[position].key();
+                results[position] = match (result, hashed_root.clone()) {
+                    (Ok(Point(signature)), Some(message)) => Ok(OwnSignature {
+                        key,
+                        bytes: SignatureBytes(signature.to_bytes()),
+                        signature,
+                        message,
+                    }),
                     (Err(Denial::NotPermitted), _) => Err(SignerError::NotPermitted { key }),
                     _ => Err(SignerError::NoShare { key }),
                 };
@@ -123,8 +124,8 @@ impl CustodyHandle {
         (self.ask)(Request::Expire(last)).await;
     }
 
-    /// Raises the ledger's lower bounds to the signatures that peers have seen from this node, but at most to one epoch after the present.
-    /// Returns the validators for which the ledger was behind.
+    /// Tells the ledger what peers have `seen` this node sign, so that the ledger refuses anything older. An epoch or slot more than one
+    /// epoch in the future is capped at that limit. Returns the validators for which the ledger was behind.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -135,7 +136,7 @@ impl CustodyHandle {
         }
     }
 
-    /// The handover that the ledger has promised, if any.
+    /// Returns the ledger's recorded promise to sign nothing after a last epoch, if there is such a promise.
     ///
     /// # Errors
     /// The ledger cannot be opened.
@@ -150,6 +151,19 @@ impl CustodyHandle {
     pub async fn compact(&self) {
         (self.ask)(Request::Compact).await;
     }
+}
+
+/// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
+///
+/// The map's key is the signing root, and whether the ledger can permit the message. The second part keeps a block apart from a message
+/// with only that block's root, which has the same signing root.
+fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
+    let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    for (position, message) in messages.iter().enumerate() {
+        let can_be_permitted = message.item().is_some();
+        groups.entry((message.signing_root(), can_be_permitted)).or_default().push(position);
+    }
+    groups
 }
 
 impl fmt::Debug for CustodyHandle {

@@ -10,21 +10,21 @@ use slashing::{Handover, Interchange, Ledger, Store};
 
 use crate::epoch_clock::EpochClock;
 
-/// What a ceremony asks of the ledger of the old key shares. The names are those on the control socket.
+/// A ceremony's command to the ledger of the old key shares. The variants' names are sent over the control socket, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// Confirm that no handover is promised.
+    /// Check that no earlier ceremony has set a last epoch for the key shares.
     Unchanged,
     /// Report the latest epoch in which the old shares may have signed.
     SignedUpTo,
     /// Promise to sign nothing after this epoch.
     Promise(Epoch),
-    /// Withdraw the promise.
+    /// Undo [`Command::Promise`], so that the key shares have no last epoch any more.
     Release,
 }
 
-/// The ledger's reply. The names are those on the control socket.
+/// The ledger's reply to a [`Command`]. The variants' names are sent over the control socket, so they must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -32,13 +32,13 @@ pub enum Reply {
     SignedUpTo(Epoch),
     /// The command has succeeded, and any change is on disk.
     Done,
-    /// The ledger cannot make the promise, because the shares have already signed in this later epoch.
+    /// [`Command::Promise`] has failed. The shares have already signed in this epoch, which is after the requested last epoch.
     Late(Epoch),
     /// The command was refused, for this reason.
     Refused(String),
 }
 
-/// Executes a command on the ledger.
+/// Executes a ceremony's command on the ledger. A *promise* is the ledger's record that the key shares sign nothing after a last epoch.
 ///
 /// # Errors
 /// The epoch is too large for any chain, or the store fails or has failed before.
@@ -55,9 +55,10 @@ pub fn execute<S: Store>(
             refused => refused,
         },
         Command::Promise(last) => {
-            match ledger.promise_handover(Handover { last_epoch: last, slots_per_epoch })? {
+            let outcome = ledger.promise_handover(Handover { last_epoch: last, slots_per_epoch })?;
+            match outcome {
                 Ok(()) => Reply::Done,
-                Err(signed) => Reply::Late(signed),
+                Err(latest_signed_epoch) => Reply::Late(latest_signed_epoch),
             }
         }
         Command::Release => {
@@ -67,26 +68,27 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command on a ledger whose key shares already have a proven last epoch.
+/// Executes a command on a ledger whose key shares already have a final last epoch, because their lock is proven to be replaced.
 ///
-/// `Release` does not remove that limit. `Promise` still checks the history, because the shares may have signed before the limit was known.
-pub(crate) fn execute_after_end<S: Store>(
+/// `Release` succeeds, but keeps the last epoch. `Promise` fails if the shares have signed after the requested epoch. They may have done so
+/// before the last epoch was known.
+pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
     clock: &EpochClock,
 ) -> Result<Reply, slashing::Error> {
-    let signed = ledger.signed_up_to(clock.slots_per_epoch);
+    let latest_signed_epoch = ledger.signed_up_to(clock.slots_per_epoch);
     match command {
         Command::Release => Ok(Reply::Done),
-        Command::Promise(last) if signed > last => Ok(Reply::Late(signed)),
+        Command::Promise(last) if latest_signed_epoch > last => Ok(Reply::Late(latest_signed_epoch)),
         _ => execute(ledger, command, clock),
     }
 }
 
-/// Refuses if the ledger has already promised a handover.
+/// Refuses if the ledger has already promised to sign nothing after some last epoch.
 ///
-/// A ceremony checks this before it makes its own promise, so an existing promise belongs to another ceremony. Two ceremonies for one lock
-/// would make two sets of new shares, whose ledgers could not protect against each other.
+/// A ceremony calls this function before it asks for its own promise. So an existing promise belongs to another ceremony. Two ceremonies
+/// for one lock would make two sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
@@ -100,8 +102,10 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
 
 /// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.
 ///
-/// The history forbids attestations with a source before `last - 1` or a target up to `last`, and blocks up to the end of `last`. The
-/// history names no network, which the node's first start fills in.
+/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. The history also forbids a source
+/// before `last - 1`, which is the highest source that the old shares can have used.
+///
+/// The history's genesis validators root is zero. The node fills in the real root at its first start.
 pub fn initial_history(
     validators: impl IntoIterator<Item = GroupKey>,
     last: Epoch,

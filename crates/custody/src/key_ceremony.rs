@@ -46,9 +46,10 @@ impl KeyCeremony {
     }
 
     /// Whether the ceremony's journal was encrypted with this passphrase, so that the ceremony cannot resume without it.
-    pub fn needs(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
-        let opens = |passphrase| CeremonyJournal::open(journal, key, passphrase, ceremony).is_ok();
-        journal.exists() && opens(Some(passphrase)) && !opens(None)
+    pub fn needs_passphrase(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
+        let opens_with = |candidate| CeremonyJournal::open(journal, key, candidate, ceremony).is_ok();
+        // A journal that was written without a passphrase also opens when a passphrase is given. The last test rules that case out.
+        journal.exists() && opens_with(Some(passphrase)) && !opens_with(None)
     }
 
     /// Writes entries to the journal atomically. The caller must record each input before passing it to `step`.
@@ -62,16 +63,20 @@ impl KeyCeremony {
     /// Works like [`Ceremony::step`], but removes the key shares from an [`Output::Store`]. [`new_shares`](KeyCeremony::new_shares) returns
     /// them instead.
     pub fn step(&mut self, input: Input, out: &mut Vec<Output>) {
-        self.keeping_shares(out, |ceremony, out| ceremony.step(input, out));
+        self.run_and_withhold_shares(out, |ceremony, produced| ceremony.step(input, produced));
     }
 
     /// Works like [`Ceremony::resume`], but removes the key shares from an [`Output::Store`].
     pub fn resume(&mut self, out: &mut Vec<Output>) {
-        self.keeping_shares(out, |ceremony, out| ceremony.resume(out));
+        self.run_and_withhold_shares(out, |ceremony, produced| ceremony.resume(produced));
     }
 
     /// Runs `work` on the ceremony, and moves any new key shares from its outputs into `self.new_shares`.
-    fn keeping_shares(&mut self, out: &mut Vec<Output>, work: impl FnOnce(&mut Ceremony, &mut Vec<Output>)) {
+    fn run_and_withhold_shares(
+        &mut self,
+        out: &mut Vec<Output>,
+        work: impl FnOnce(&mut Ceremony, &mut Vec<Output>),
+    ) {
         let mut produced = Vec::new();
         work(&mut self.ceremony, &mut produced);
         for output in &mut produced {
@@ -82,14 +87,17 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the key shares that were removed from the latest [`Output::Store`].
+    /// Returns the key shares that the ceremony has made. [`Output::Store`] reaches the caller without these shares, so that the caller
+    /// never sees a secret key.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }
 
-    /// Returns this node's key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
-    pub fn shares_in(&self, lock: &Lock) -> Option<NodeShares> {
-        // Older locks have no signatures of nodes, so they do not prove that the other operators have their shares.
+    /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
+    /// The signatures of the operators' wallets are not checked.
+    pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
+        // This node may finish only if all operators have their shares, or the cluster could be unable to sign. The nodes' signatures in
+        // the lock prove that. A lock before version 1.7 has no such signatures.
         if lock.definition.version < FormatVersion::V1_7 {
             return None;
         }

@@ -28,7 +28,7 @@ pub struct Keyring {
 
 /// A partial signature that a keyring has made, with the curve points computed along the way. No field is secret.
 #[derive(Debug)]
-pub struct Made {
+pub struct OwnSignature {
     /// The validator.
     pub key: GroupKey,
     /// The signature.
@@ -128,10 +128,11 @@ impl Keyring {
         keyring
     }
 
-    /// Turns any ledger's permit into a signing permit, but only for the validators whose whole keys are in this keyring.
+    /// Converts a [`Permit`], which may come from an in-memory ledger, into the [`SigningPermit`] that signing requires. Keeps only the
+    /// validators whose whole keys are in this keyring.
     ///
-    /// The validator client of a test network uses this function. It weakens nothing, because the holder of a whole key can sign without a
-    /// permit anyway.
+    /// The validator client of a test network uses this function. The conversion is safe, because the holder of a whole key can sign
+    /// without any permit.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }
@@ -233,23 +234,25 @@ impl fmt::Debug for Keyring {
 /// Finds the validator of a secret by its public key.
 struct Lookup {
     by_share: BTreeMap<PublicKeyBytes, GroupKey>,
-    whole: BTreeSet<PublicKeyBytes>,
+    group_keys: BTreeSet<PublicKeyBytes>,
 }
 
 impl Lookup {
     fn new(validators: &[(GroupKey, ShareKey)]) -> Lookup {
         Lookup {
             by_share: validators.iter().map(|(key, share)| (share.0, *key)).collect(),
-            whole: validators.iter().map(|(key, _)| key.0).collect(),
+            group_keys: validators.iter().map(|(key, _)| key.0).collect(),
         }
     }
 
-    fn validator_of(&self, public: &PublicKeyBytes) -> Result<GroupKey, Error> {
-        match self.by_share.get(public) {
-            Some(key) => Ok(*key),
-            None if self.whole.contains(public) => Err(Error::WholeKey { key: GroupKey(*public) }),
-            None => Err(Error::UnknownShare { share_key: ShareKey(*public) }),
+    fn validator_of(&self, share_key_bytes: &PublicKeyBytes) -> Result<GroupKey, Error> {
+        if let Some(key) = self.by_share.get(share_key_bytes) {
+            return Ok(*key);
         }
+        if self.group_keys.contains(share_key_bytes) {
+            return Err(Error::WholeKey { key: GroupKey(*share_key_bytes) });
+        }
+        Err(Error::UnknownShare { share_key: ShareKey(*share_key_bytes) })
     }
 }
 

@@ -18,7 +18,7 @@ use bls::SecretKey;
 use eth::PublicKeyBytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crypto::Derived;
+use crypto::DerivedKey;
 use json::Json;
 
 pub use conversion::convert_directory;
@@ -26,7 +26,7 @@ pub use directory::{
     KeystoreDirectory, LoadedKeystore, has_keystores, load_directory, load_directory_with, load_wanted,
 };
 pub use passphrase::Passphrase;
-pub use writing::{write_directory, write_directory_unless};
+pub use writing::{write_directory, write_directory_unless_stopped};
 
 /// The size limit of a keystore file. Real keystores have less than 2 KiB.
 const MAX_JSON_BYTES: usize = 64 * 1024;
@@ -122,10 +122,10 @@ impl Keystore {
         password: &str,
         protection: Protection,
     ) -> Result<Keystore, KeystoreFault> {
-        Keystore::encrypt_with(secret, &Derived::fresh(password, protection)?)
+        Keystore::encrypt_with(secret, &DerivedKey::fresh(password, protection)?)
     }
 
-    fn encrypt_with(secret: &SecretKey, derived: &Derived) -> Result<Keystore, KeystoreFault> {
+    fn encrypt_with(secret: &SecretKey, derived: &DerivedKey) -> Result<Keystore, KeystoreFault> {
         let crypto = crypto::encrypt(&secret.to_bytes(), derived)?;
         let pubkey = PublicKeyBytes(secret.public_key().to_bytes());
         Ok(Keystore { json: Json::new(crypto, pubkey, SHARE_PATH) })
@@ -137,10 +137,10 @@ impl Keystore {
     /// # Errors
     /// The password is wrong, the file is damaged, or the decrypted bytes are not the secret of the declared public key.
     pub fn decrypt(&self, password: &str) -> Result<SecretKey, KeystoreFault> {
-        self.decrypt_with(&Derived::new(self.json.crypto.kdf.clone(), password)?)
+        self.decrypt_with(&DerivedKey::new(self.json.crypto.kdf.clone(), password)?)
     }
 
-    fn decrypt_with(&self, derived: &Derived) -> Result<SecretKey, KeystoreFault> {
+    fn decrypt_with(&self, derived: &DerivedKey) -> Result<SecretKey, KeystoreFault> {
         let bytes = crypto::decrypt(&self.json.crypto, &derived.key)?;
         let secret = SecretKey::from_bytes(&bytes).map_err(|_| KeystoreFault::NotAKey)?;
         let actual = PublicKeyBytes(secret.public_key().to_bytes());

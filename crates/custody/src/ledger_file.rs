@@ -23,7 +23,7 @@ use access::Lock;
 use digest::{Digest, Row};
 pub(crate) use open::sync_directory_of;
 use rows::Validator;
-use schema::{floors_of, root_of, sql_number};
+use schema::{floor_to_columns, root_of, sql_number};
 
 use crate::Error;
 
@@ -113,8 +113,8 @@ impl SqliteStore {
     ///
     /// # Errors
     /// A ledger or a write-ahead log already exists at `path`.
-    pub fn require_room(path: &Path) -> Result<(), Error> {
-        open::require_room(path)
+    pub fn require_no_ledger_files(path: &Path) -> Result<(), Error> {
+        open::require_no_ledger_files(path)
     }
 
     /// Whether a process has the ledger open now.
@@ -152,14 +152,15 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Runs `change` in one transaction. If the transaction fails, the store stays marked as broken and refuses further operations.
+    /// Runs `write` in one transaction. If the transaction fails, the store stays marked as broken and refuses further operations.
     fn change(
         &mut self,
-        change: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
+        write: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
     ) -> Result<(), StoreError> {
         self.require_intact()?;
+        // Set the mark first, so that it stays set after an error or a panic.
         self.is_broken = true;
-        let done = self.transact(change);
+        let done = self.transact(write);
         done.map_err(|error| {
             StoreError::caused(format!("cannot write {}: {error}", self.path.display()), error)
         })?;
@@ -190,7 +191,9 @@ impl Store for SqliteStore {
         }
     }
 
+    /// Writes the batch in one transaction. A *floor* is a validator's lower bound, below which the ledger permits nothing.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError> {
+        // The write makes the cached contents outdated.
         self.contents = None;
         self.change(|connection, state| {
             batch.validators.iter().try_for_each(|key| state.add_validator(connection, *key))?;
@@ -203,7 +206,9 @@ impl Store for SqliteStore {
         })
     }
 
+    /// Stores the validators' new lower bounds (*floors*), and deletes the records below those bounds.
     fn compact(&mut self, floors: &[(GroupKey, Floor)]) -> Result<(), StoreError> {
+        // The write makes the cached contents outdated.
         self.contents = None;
         self.change(|connection, state| {
             floors.iter().try_for_each(|(key, floor)| state.set_floor(connection, key, floor))?;
@@ -215,7 +220,9 @@ impl Store for SqliteStore {
 
 impl Drop for SqliteStore {
     fn drop(&mut self) {
-        if self.is_broken || self.lock.is_none() {
+        // Only a store on a read-only disk, or an in-memory copy, has no lock file.
+        let is_read_only = self.lock.is_none();
+        if self.is_broken || is_read_only {
             return;
         }
         if let Err(error) = self.finish() {
@@ -245,18 +252,19 @@ impl State<'_> {
         Ok(())
     }
 
+    /// Stores a validator's *floor*, the lower bound below which the ledger permits nothing.
     fn set_floor(&mut self, connection: &Connection, key: &GroupKey, floor: &Floor) -> rusqlite::Result<()> {
-        let validator = known(self.validators.get_mut(key))?;
+        let validator = require_registered(self.validators.get_mut(key))?;
         if validator.floor == *floor {
             return Ok(());
         }
-        // Toggling the old row removes it from the digest, and toggling the new row adds it.
-        let [source, target, slot] = floors_of(floor)?;
+        let [source, target, slot] = floor_to_columns(floor)?;
         connection
             .prepare_cached(
                 "UPDATE validators SET floor_source = ?2, floor_target = ?3, floor_slot = ?4 WHERE id = ?1",
             )?
             .execute(params![validator.id, source, target, slot])?;
+        // The first toggle removes the old row from the digest. The second toggle adds the new row.
         self.digest.toggle(validator.row(key));
         validator.floor = *floor;
         self.digest.toggle(validator.row(key));
@@ -264,7 +272,7 @@ impl State<'_> {
     }
 
     fn append(&mut self, connection: &Connection, key: &GroupKey, record: &Record) -> rusqlite::Result<()> {
-        let validator = known(self.validators.get(key))?.id;
+        let validator = require_registered(self.validators.get(key))?.id;
         let signing_root = record.signing_root.as_ref().map(Root::as_bytes);
         let row = match record.what {
             Signable::Attestation { source, target } => {
@@ -291,7 +299,11 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Deletes the records below their validators' floors, and removes the deleted rows from the digest.
+    /// Deletes the records below their validator's *floor*, and removes the deleted rows from the digest. The floor is a lower bound that
+    /// already forbids whatever those records forbid.
+    ///
+    /// The floor forbids a lower source, so a record with the floor's own source can go. A record with the floor's own target or slot
+    /// stays, so that the same message can be signed again.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {
         let delete_attestations = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \
                      AND source_epoch <= floor_source AND target_epoch < floor_target) \
@@ -329,7 +341,7 @@ impl State<'_> {
 }
 
 /// Turns a missing validator into an error. The ledger registers each validator before use, so a missing validator is a bug.
-fn known<T>(validator: Option<T>) -> rusqlite::Result<T> {
+fn require_registered<T>(validator: Option<T>) -> rusqlite::Result<T> {
     debug_assert!(validator.is_some(), "a batch names a validator that was never registered");
     validator.ok_or(rusqlite::Error::QueryReturnedNoRows)
 }

@@ -10,11 +10,12 @@ use slashing::{
 /// The number of validators per page.
 const VALIDATORS: usize = 100;
 
-/// How much of each validator's history is read. The names are those on the control socket.
+/// How much of each validator's history is read. The variants' names are sent over the control socket, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Detail {
-    /// Only the highest source epoch, target epoch and slot. These values forbid everything that the full history forbids.
+    /// Only the highest source epoch, target epoch and slot. That is enough for slashing protection, because an importer signs nothing
+    /// below these values.
     Highest,
     /// All records that the ledger keeps.
     All,
@@ -34,7 +35,7 @@ pub struct PageRequest {
 pub struct Page {
     /// The network.
     pub genesis_validators_root: Root,
-    /// The promised handover, as its last epoch and the number of slots per epoch.
+    /// The last epoch in which the key shares may sign, and the number of slots per epoch. `None` if the shares have no last epoch.
     handover: Option<(Epoch, u64)>,
     /// The histories, sorted by public key. The list is empty after the last validator.
     pub histories: Vec<ValidatorHistory>,
@@ -54,7 +55,7 @@ impl Page {
         }
     }
 
-    /// The promised handover, if there is one.
+    /// Returns the ledger's promise to sign nothing after a last epoch, if there is such a promise.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

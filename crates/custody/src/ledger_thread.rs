@@ -1,8 +1,10 @@
 //! The thread that owns the slashing ledger. All permits go through its one queue.
 //!
 //! After a failed write, the ledger closes itself. The thread reopens the file before the next request, so signing resumes when the disk
-//! works again. If an older copy has replaced the file meanwhile, the thread restores what this process has permitted, learned from peers
-//! and promised.
+//! works again.
+//!
+//! An older copy may have replaced the file meanwhile. So the thread remembers each validator's highest signed epochs and slot, and the key
+//! shares' last epoch. The thread writes these values into the reopened ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
@@ -79,14 +81,15 @@ struct LedgerThread<S: Store, F> {
     clock: EpochClock,
     /// The system time and the monotonic time at the thread's start. Together they give a clock that is never set back.
     started: (SystemTime, Instant),
-    /// For each validator, the watermark that a reopened ledger must reach.
-    known: BTreeMap<GroupKey, Watermark>,
+    /// Each validator's *watermark*: the highest epochs and slot that it is known to have signed. A reopened ledger is raised to these
+    /// values.
+    watermarks: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
     promised_handover: Option<Handover>,
-    /// The last epoch of the key shares, once that epoch is proven.
+    /// The last epoch in which the key shares may sign. Set once there is proof that their cluster lock was replaced.
     expiry: Option<Handover>,
-    /// The validators for which the ledger was behind, until they are reported to the node.
+    /// The validators for which the ledger lacked signatures. The next `fast_forward` reports them to the node, and empties this list.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -94,7 +97,7 @@ struct LedgerThread<S: Store, F> {
 
 impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThread<S, F> {
     fn new(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerThread<S, F> {
-        let known = ledger.validators().filter_map(|key| Some((*key, ledger.watermark(key)?))).collect();
+        let watermarks = ledger.validators().filter_map(|key| Some((*key, ledger.watermark(key)?))).collect();
         let promised_handover = ledger.handover();
         let inherited = ledger.inherited().clone();
         LedgerThread {
@@ -102,7 +105,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             reopen,
             clock,
             started: (SystemTime::now(), Instant::now()),
-            known,
+            watermarks,
             inherited,
             promised_handover,
             expiry: None,
@@ -169,6 +172,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                     tracing::warn!(topic = "ledger", %error, "cannot compact the slashing ledger");
                 }
             }
+            // The loop in `spawn` handles this message, and never passes it here.
             Message::Close(_) => {}
         }
     }
@@ -180,7 +184,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         ledger.set_slashed(self.slashed.clone());
         let permit = ledger.permit(request)?;
         for item in permit.granted() {
-            raise(&mut self.known, item.key, Watermark::of(item.what));
+            raise_watermark(&mut self.watermarks, item.key, Watermark::of(item.what));
         }
         Ok(permit)
     }
@@ -192,36 +196,38 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         S::permit_to_sign(ledger, request)
     }
 
-    /// Raises the ledger to the signatures that peers have `seen`. Returns the validators for which the ledger was behind.
+    /// Makes the ledger refuse anything below the epochs and slots that peers have `seen` this node sign. Returns the validators for which
+    /// the ledger was behind.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
         present: Present,
     ) -> Result<Vec<Behind>, Refusal> {
         for (_, mark) in &mut seen {
-            *mark = within_reach(*mark, present);
+            *mark = cap_at_one_epoch_ahead(*mark, present);
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
         // Note what the ledger lacks before writing. A failed write may still reach the disk, and would then hide the difference.
         let lacking = ledger.lacking(&seen);
-        self.unreported.retain(|earlier| lacking.iter().all(|behind| behind.key != earlier.key));
+        let is_superseded = |earlier: &Behind| lacking.iter().any(|behind| behind.key == earlier.key);
+        self.unreported.retain(|earlier| !is_superseded(earlier));
         self.unreported.extend(lacking);
-
-        let mut uncertain = ledger.reconcile(&seen).map_err(refusal)?;
-        uncertain.retain(|behind| !behind.is_certain());
-        self.unreported.extend(uncertain);
+        // The write also finds validators for which the ledger only may be behind. `lacking` has covered the certain cases.
+        let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
+        self.unreported.extend(reconciled.into_iter().filter(|behind| !behind.is_certain()));
         for (key, mark) in seen {
-            raise(&mut self.known, key, mark);
+            raise_watermark(&mut self.watermarks, key, mark);
         }
         Ok(std::mem::take(&mut self.unreported))
     }
 
-    /// Executes a ceremony's command, and remembers the resulting promise in case the ledger has to be reopened.
+    /// Executes a ceremony's command. The command may set or withdraw a last epoch for the key shares. The thread remembers the result, in
+    /// case the ledger has to be reopened.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         let reply = match self.expiry {
-            Some(_) => handover::execute_after_end(ledger, command, clock)?,
+            Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
         };
         self.promised_handover = ledger.handover();
@@ -229,29 +235,28 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 
     /// Records the last epoch in which the key shares may sign. A later call can only lower that epoch.
-    fn expire(&mut self, last_epoch: Epoch, present: Present) {
-        let last_epoch = self.expiry.map_or(last_epoch, |known| known.last_epoch.min(last_epoch));
-        let end = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
-        self.expiry = Some(end);
+    fn expire(&mut self, requested: Epoch, present: Present) {
+        let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
+        let expiry = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
+        self.expiry = Some(expiry);
         // A failed write is safe: it closes the ledger, and `restore` records the last epoch before the ledger is used again.
         if let Some(ledger) = &mut self.ledger
-            && let Err(error) = ledger.expire(end)
+            && let Err(error) = ledger.expire(expiry)
         {
             tracing::error!(topic = "ledger", %error, "cannot record the end of the key shares");
         }
     }
 
     fn reopen_if_closed(&mut self) {
-        if self.ledger.as_ref().is_some_and(|ledger| !ledger.is_closed()) {
+        let is_closed = self.ledger.as_ref().is_none_or(|ledger| ledger.is_closed());
+        if !is_closed {
             return;
         }
         // Drop the closed ledger first: it still holds the lock on the file.
         if let Some(closed) = self.ledger.take() {
             self.inherited = closed.inherited().clone();
         }
-        let reopened = (self.reopen)().map_err(|error| error.to_string());
-        let reopened = reopened.map(|ledger| ledger.continuing(self.inherited.clone()));
-        match reopened.and_then(|ledger| self.restore(ledger)) {
+        match self.reopen_and_restore() {
             Ok(ledger) => {
                 tracing::info!(topic = "ledger", "the slashing ledger is open again");
                 self.ledger = Some(ledger);
@@ -260,16 +265,25 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Reapplies this process's watermarks, last epoch and promise to a reopened ledger, whose file may have been replaced by an older
-    /// copy.
+    /// Opens the ledger's file again, and restores what this process knows.
+    fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
+        let reopened = (self.reopen)().map_err(|error| error.to_string())?;
+        // Keep the record of what earlier processes signed. Otherwise this process's own signatures would count as theirs.
+        let continued = reopened.continuing(self.inherited.clone());
+        self.restore(continued)
+    }
+
+    /// Writes the validators' highest signed epochs and slots, and the key shares' last epoch, into a reopened ledger. The ledger needs
+    /// these values if an older copy has replaced its file.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
-        let known: Vec<_> = self.known.iter().map(|(key, mark)| (*key, *mark)).collect();
-        let behind = ledger.fast_forward(&known).map_err(|error| error.to_string())?;
-        if let Some(end) = self.expiry {
-            ledger.expire(end).map_err(|error| error.to_string())?;
+        let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
+        let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
+        if let Some(expiry) = self.expiry {
+            ledger.expire(expiry).map_err(|error| error.to_string())?;
         }
         if let Some(handover) = self.promised_handover {
             let promised = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
+            // The ledger refuses the last epoch if it has a signature from a later epoch.
             promised.map_err(|epoch| {
                 format!(
                     "it has signed in epoch {epoch}, after its key shares expired in epoch {}",
@@ -290,25 +304,25 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// Caps a watermark at one epoch after the present.
+/// Caps the epochs and the slot of `mark` at one epoch after the present.
 ///
-/// The ledger's floors never decrease, so a watermark far in the future would stop its validator permanently. An honest engine never
-/// reports more than a few slots ahead.
-fn within_reach(mark: Watermark, present: Present) -> Watermark {
-    let reach = FormerSignatures::by(
-        Slot(present.slot.0.saturating_add(present.slots_per_epoch)),
-        present.slots_per_epoch,
-    );
-    let vote = |vote: AttestationEpochs| AttestationEpochs {
-        source: vote.source.min(reach.last_target()),
-        target: vote.target.min(reach.last_target()),
+/// The ledger signs nothing below a mark, and never lowers a mark. So a mark far in the future would stop its validator permanently. An
+/// honest node never reports more than a few slots ahead.
+fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
+    let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
+    // The limits are the highest target epoch and slot that can have been signed by then.
+    let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
+    let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
+        source: epochs.source.min(limits.last_target()),
+        target: epochs.target.min(limits.last_target()),
     };
-    Watermark { vote: mark.vote.map(vote), block: mark.block.map(|slot| slot.min(reach.last_slot())) }
+    Watermark { vote: mark.vote.map(cap_epochs), block: mark.block.map(|slot| slot.min(limits.last_slot())) }
 }
 
-fn raise(known: &mut BTreeMap<GroupKey, Watermark>, key: GroupKey, mark: Watermark) {
-    let before = known.entry(key).or_default();
-    *before = before.raised_to(mark);
+/// Raises the validator's highest signed epochs and slot to at least `mark`.
+fn raise_watermark(watermarks: &mut BTreeMap<GroupKey, Watermark>, key: GroupKey, mark: Watermark) {
+    let stored = watermarks.entry(key).or_default();
+    *stored = stored.raised_to(mark);
 }
 
 fn refusal(error: Error) -> Refusal {

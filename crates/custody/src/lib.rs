@@ -14,8 +14,10 @@
 //!   a ceremony's commands ───► handover                     the ledger promises the last epoch of the old shares
 //! ```
 //!
-//! Never here: a socket, the engine, slashing rules (`slashing`), the arithmetic of signatures (`bls`), an empty ledger without a request,
-//! a secret in an error or a log line. `xtask/src/keys.rs` lists the files outside that still see a secret key.
+//! This crate opens no socket and runs no duties. The slashing rules are in `slashing`, and the arithmetic of signatures is in `bls`.
+//!
+//! The crate creates an empty ledger only when its caller asks for one. No error or log line contains a secret. `xtask/src/keys.rs` lists
+//! the files of other crates that see a secret key.
 //!
 //! Terms: the *ledger file* is the signing history on disk, and its *owner* is the network and the cluster lock that a node runs. A *key
 //! share* is this node's part of a validator's *whole key*, which no node ever has. A *parcel* is an encrypted backup of a node's key
@@ -60,15 +62,16 @@ pub use epoch_clock::EpochClock;
 pub use error::{Error, remedy};
 pub use handle::CustodyHandle;
 pub use key_ceremony::KeyCeremony;
-pub use keyring::{Keyring, Made};
+pub use keyring::{Keyring, OwnSignature};
 pub use keystore::{
     Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection, convert_directory,
-    has_keystores, load_directory, load_directory_with, load_wanted, write_directory, write_directory_unless,
+    has_keystores, load_directory, load_directory_with, load_wanted, write_directory,
+    write_directory_unless_stopped,
 };
 pub use ledger_file::{Owner, SqliteStore};
 pub use node_keyring::NodeKeyring;
 pub use node_shares::{NodeShares, RecoverySecret};
-pub use order::{Message, NeedsProof, OrderedMessage, Signer, SigningOrder};
+pub use order::{Message, NeedsAuthorization, OrderedMessage, Signer, SigningOrder};
 pub use owner::Custody;
 pub use permit::{LedgerStore, SigningPermit};
 pub use shares::{SecretShare, ShareDirectory, share_keys};

@@ -13,7 +13,7 @@ use dkg::{Change, ChangeError, Compatibility, Plan, RunningCluster};
 use eth::PublicKeyBytes;
 use zeroize::Zeroizing;
 
-use crate::{Error, Passphrase, Protection, write_directory_unless};
+use crate::{Error, Passphrase, Protection, write_directory_unless_stopped};
 
 const SHARE_BYTES: usize = 32;
 
@@ -67,7 +67,8 @@ impl NodeShares {
         protection: Protection,
         passphrase: Option<&Passphrase>,
     ) -> Result<(), Error> {
-        write_directory_unless(directory, &self.0, protection, passphrase, &AtomicBool::new(false)).map(drop)
+        write_directory_unless_stopped(directory, &self.0, protection, passphrase, &AtomicBool::new(false))
+            .map(drop)
     }
 
     /// Plans a ceremony that changes the running cluster of `lock`. The shares move into the plan, which does not expose them.
@@ -96,20 +97,22 @@ impl NodeShares {
         encrypt().ok()
     }
 
-    /// Decrypts the shares of `validators` validators, and parses the appendix that follows them as JSON.
+    /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
+    /// parsed appendix.
     ///
-    /// The appendix is parsed here so that a count that is too low cannot leak the remaining shares as raw appendix bytes.
+    /// The caller must not see the shares. With too low a count, the remaining shares would become part of the appendix. So this function
+    /// never returns the appendix as raw bytes.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,
-        validators: usize,
+        share_count: usize,
     ) -> Option<(NodeShares, T)> {
         let decryptor = age::Decryptor::new_buffered(sealed).ok()?;
         let mut plain = Zeroizing::new(Vec::with_capacity(sealed.len()));
         let identity = secret.0.as_ref()?;
         let mut reader = decryptor.decrypt(std::iter::once(identity as _)).ok()?;
         reader.read_to_end(&mut plain).ok()?;
-        let (share_bytes, appendix) = plain.split_at_checked(validators.checked_mul(SHARE_BYTES)?)?;
+        let (share_bytes, appendix) = plain.split_at_checked(share_count.checked_mul(SHARE_BYTES)?)?;
         let shares = share_bytes.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
         let shares = NodeShares(shares.collect::<Option<_>>()?);
         Some((shares, serde_json::from_slice(appendix).ok()?))

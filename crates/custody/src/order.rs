@@ -58,16 +58,19 @@ impl OrderedMessage {
         let mut last_attestation: Option<(AttestationData, Root)> = None;
         let mut ordered = Vec::new();
         for (key, message) in messages {
-            let signing_root = match (&message, last_attestation) {
-                (Message::Duty(Signed::Attestation { data, .. }), Some((last_data, root)))
-                    if *data == last_data =>
-                {
-                    root
-                }
-                _ => message.signing_root(spec),
+            let attestation = match &message {
+                Message::Duty(Signed::Attestation { data, .. }) => Some(*data),
+                _ => None,
             };
-            if let Message::Duty(Signed::Attestation { data, .. }) = &message {
-                last_attestation = Some((*data, signing_root));
+            let signing_root = if let Some((last_data, last_root)) = last_attestation
+                && attestation == Some(last_data)
+            {
+                last_root
+            } else {
+                message.signing_root(spec)
+            };
+            if let Some(data) = attestation {
+                last_attestation = Some((data, signing_root));
             }
             ordered.push(OrderedMessage { key, message, signing_root });
         }
@@ -91,7 +94,7 @@ impl OrderedMessage {
 
     /// Returns the item that the ledger must permit, if the message is a block or an attestation.
     ///
-    /// A bare block root has no item and so is never signed, because nothing proves that its slot is the block's slot.
+    /// A [`Signed::BlockRoot`] has no item, and so is never signed. Without the block, nothing proves that the given slot is correct.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -118,13 +121,13 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// A message was to be signed without the proof that it needs.
+/// A message cannot be signed without a permit of the ledger, or without the operator's consent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NeedsProof {
-    /// A block or an attestation.
+pub enum NeedsAuthorization {
+    /// The message is a block or an attestation, and needs a permit of the ledger.
     #[error("blocks and attestations are signed only with a permit of the slashing ledger")]
     Permit,
-    /// An exit, a registration or a deposit.
+    /// The message is an exit, a registration or a deposit, and needs the operator's consent.
     #[error("exits, registrations and deposits are signed only with the operator's consent")]
     Consent,
 }
@@ -138,10 +141,10 @@ impl SigningOrder {
         messages: impl IntoIterator<Item = (GroupKey, Message)>,
         spec: &Spec,
         until: Instant,
-    ) -> Result<SigningOrder, NeedsProof> {
+    ) -> Result<SigningOrder, NeedsAuthorization> {
         let messages = OrderedMessage::all(messages, spec);
-        match messages.iter().find_map(|ordered| ordered.message.needs()) {
-            Some(proof) => Err(proof),
+        match messages.iter().find_map(|ordered| ordered.message.required_authorization()) {
+            Some(missing) => Err(missing),
             None => Ok(SigningOrder { messages, until }),
         }
     }
@@ -176,33 +179,33 @@ impl SigningOrder {
         SigningOrder { messages: registrations.messages().iter().map(order).collect(), until }
     }
 
-    /// Copies the messages at the positions `places` into a new order, for a retry. Signing twice is safe, because BLS signatures are
-    /// deterministic.
+    /// Copies the messages at `positions` into a new order, for a retry. Signing twice is safe, because BLS signatures are deterministic.
     #[must_use]
-    pub fn part(&self, places: &[usize], until: Instant) -> SigningOrder {
-        SigningOrder { messages: places.iter().map(|place| self.messages[*place].clone()).collect(), until }
+    pub fn copy_subset(&self, positions: &[usize], until: Instant) -> SigningOrder {
+        SigningOrder {
+            messages: positions.iter().map(|position| self.messages[*position].clone()).collect(),
+            until,
+        }
     }
 
     /// Creates an order of those `messages` that the permit grants, and drops the other messages.
     ///
-    /// The ledger cannot check that a signing root matches the epochs or the slot that come with it. So a grant counts only if the message
-    /// has the granted root, and also the granted epochs or slot. No other message can then pass as a permitted attestation.
-    pub fn permitted(
-        permit: SigningPermit,
-        mut messages: Vec<OrderedMessage>,
-        until: Instant,
-    ) -> SigningOrder {
+    /// The ledger cannot check that a signing root matches the epochs or the slot that come with the root. A caller could get a permit for
+    /// a slashable message by stating harmless epochs. So a grant counts only if the message itself has the granted root, and the granted
+    /// epochs or slot.
+    pub fn permitted(permit: SigningPermit, messages: Vec<OrderedMessage>, until: Instant) -> SigningOrder {
         let mut granted: BTreeMap<GroupKey, Item> =
             permit.granted().iter().map(|item| (item.key, *item)).collect();
-        messages.retain(|message| {
+        let mut permitted = Vec::new();
+        for message in messages {
             let is_granted = message.item().is_some_and(|item| granted.get(&item.key) == Some(&item));
             if is_granted {
                 // Use the grant up, so that it yields only one signature.
                 granted.remove(&message.key);
+                permitted.push(message);
             }
-            is_granted
-        });
-        SigningOrder { messages, until }
+        }
+        SigningOrder { messages: permitted, until }
     }
 
     /// The messages, in the order of the signatures.
@@ -237,15 +240,15 @@ impl SigningOrder {
 }
 
 impl Message {
-    /// Returns the proof that this message needs before it is signed, if any. The match lists every kind, so that a new kind forces a
-    /// decision here.
-    pub(crate) fn needs(&self) -> Option<NeedsProof> {
+    /// Returns whether signing this message needs the ledger's permit, the operator's consent, or neither (`None`). The match lists every
+    /// kind, so that a new kind forces a decision here.
+    pub(crate) fn required_authorization(&self) -> Option<NeedsAuthorization> {
         match self {
             Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {
-                Some(NeedsProof::Permit)
+                Some(NeedsAuthorization::Permit)
             }
             Message::Duty(Signed::Exit(_)) | Message::Registration(_) | Message::Deposit(..) => {
-                Some(NeedsProof::Consent)
+                Some(NeedsAuthorization::Consent)
             }
             Message::Payload(_)
             | Message::Duty(

@@ -1,7 +1,10 @@
 //! [`Custody`] owns a node's key shares and the thread of its ledger.
 //!
-//! No sequence of [requests](Request) can obtain a slashable pair, an exit, or a signature after a promised handover. Only the other
-//! methods of [`Custody`] are privileged, and only the keeper and the control socket can call them.
+//! A [`Request`] may come from an untrusted caller. No sequence of requests can obtain a slashable pair of signatures, an exit, or a
+//! signature after the key shares' last epoch.
+//!
+//! The privileged operations are methods of [`Custody`], and no request reaches them. Their callers are the keeper, which is the process
+//! that holds the shares, and the keeper's control socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -20,26 +23,26 @@ use crate::ledger_page::{Page, PageRequest};
 use crate::ledger_thread::{self, Message};
 use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
-use crate::request::{Answer, Bare, Denial, Point, Request, Signatures};
+use crate::request::{Answer, Denial, Point, ReducedMessage, Request, Signatures};
 
-/// The privileged interface to a node's ledger and key shares. Its owner sets the chain, and can make and withdraw handover promises.
-/// Clones share the same state.
+/// The privileged interface to a node's ledger and key shares. The holder of this value supplies the chain's constants, and can set or
+/// withdraw a last epoch for the shares. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Custody {
-    held: Held,
+    state: SharedState,
     handle: CustodyHandle,
 }
 
 #[derive(Clone, Debug)]
-struct Held {
+struct SharedState {
     requests: mpsc::Sender<Message>,
     keyring: Arc<OnceLock<Arc<Keyring>>>,
     spec: Arc<OnceLock<Arc<Spec>>>,
 }
 
 impl Custody {
-    /// Starts the ledger's thread. The ledger refuses slots that are in the future by `clock`. `reopen` reopens the ledger's file after a
-    /// failure.
+    /// Starts the ledger's thread. The ledger reads the current slot from `clock`, and refuses future slots. After a failure, the thread
+    /// calls `reopen` to open the ledger's file again.
     pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> Custody
     where
         S: LedgerStore + Send + 'static,
@@ -50,21 +53,23 @@ impl Custody {
     }
 
     fn of(requests: mpsc::Sender<Message>) -> Custody {
-        let held = Held { requests, keyring: Arc::default(), spec: Arc::default() };
-        let answering = held.clone();
-        let ask = move |request| answering.clone().answer(request).boxed();
-        Custody { handle: CustodyHandle { ask: Arc::new(ask), spec: Arc::clone(&held.spec) }, held }
+        let state = SharedState { requests, keyring: Arc::default(), spec: Arc::default() };
+        let state_for_handle = state.clone();
+        // Each request's future owns a clone of the state, so that the future can outlive the call.
+        let answer_request = move |request| state_for_handle.clone().answer(request).boxed();
+        let handle = CustodyHandle { ask: Arc::new(answer_request), spec: Arc::clone(&state.spec) };
+        Custody { state, handle }
     }
 
     /// Sets the keyring and the chain for signing. The keyring may still be filled later. Only the first call has an effect.
-    pub fn hold(&self, keyring: &NodeKeyring, spec: Arc<Spec>) {
-        self.held.spec.get_or_init(|| spec);
-        self.held.keyring.get_or_init(|| keyring.shared());
+    pub fn set_keyring_and_spec(&self, keyring: &NodeKeyring, spec: Arc<Spec>) {
+        self.state.spec.get_or_init(|| spec);
+        self.state.keyring.get_or_init(|| keyring.shared());
     }
 
     /// Returns the validators whose key shares are currently available.
     pub fn validators(&self) -> BTreeSet<GroupKey> {
-        self.held.keyring.get().map(crate::Signer::validators).unwrap_or_default()
+        self.state.keyring.get().map(crate::Signer::validators).unwrap_or_default()
     }
 
     /// A handle in this process.
@@ -74,12 +79,12 @@ impl Custody {
 
     /// Answers a request from an untrusted caller. Returns `None` if the ledger is closed.
     pub async fn answer(&self, request: Request) -> Option<Answer> {
-        self.held.clone().answer(request).await
+        self.state.clone().answer(request).await
     }
 
     /// Executes a command of a ceremony.
     pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
-        let reply = self.held.ask(|answer| Message::Command(command, clock, answer)).await;
+        let reply = self.state.ask(|answer| Message::Command(command, clock, answer)).await;
         reply.unwrap_or_else(|| Reply::Refused(Refusal::LedgerClosed.to_string()))
     }
 
@@ -88,17 +93,17 @@ impl Custody {
     /// # Errors
     /// The ledger cannot be opened.
     pub async fn page(&self, request: PageRequest) -> Result<Page, Refusal> {
-        self.held.ask(|answer| Message::Page(request, answer)).await.ok_or(Refusal::LedgerClosed)
+        self.state.ask(|answer| Message::Page(request, answer)).await.ok_or(Refusal::LedgerClosed)
     }
 
     /// Waits until the ledger's thread has ended.
     pub async fn ended(&self) {
-        self.held.requests.closed().await;
+        self.state.requests.closed().await;
     }
 
     /// Closes the ledger. If the disk allows, the ledger is then a single file without a write-ahead log.
     pub async fn close(&self) {
-        self.held.ask(Message::Close).await;
+        self.state.ask(Message::Close).await;
     }
 }
 
@@ -110,25 +115,25 @@ impl std::ops::Deref for Custody {
     }
 }
 
-impl Held {
+impl SharedState {
     async fn answer(self, request: Request) -> Option<Answer> {
         let notify = async |message| self.requests.send(message).await.ok().map(|()| Answer::Done);
         match request {
-            Request::Check(request) => {
-                self.ask(|answer| Message::Check(request, answer)).await.map(Answer::Checked)
+            Request::Check(items) => {
+                self.ask(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
             }
-            Request::Permit(request) => {
-                self.ask(|answer| Message::Permit(request, answer)).await.map(Answer::Permit)
+            Request::Permit(items) => {
+                self.ask(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
             }
-            Request::PermitToSign(request) => {
-                let permit = self.ask(|answer| Message::PermitToSign(request, answer)).await?;
-                Some(Answer::PermitToSign(permit.map(|permit| (permit.granted, permit.refused))))
+            Request::PermitToSign(items) => {
+                let result = self.ask(|reply| Message::PermitToSign(items, reply)).await?;
+                Some(Answer::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
             }
             Request::Sign(wanted) => self.sign(wanted).await.map(Answer::Signed),
             Request::SetSlashed(validators) => notify(Message::Slashed(validators)).await,
             Request::Expire(last) => notify(Message::Expire(last)).await,
             Request::FastForward(seen) => {
-                self.ask(|answer| Message::FastForward(seen, answer)).await.map(Answer::Behind)
+                self.ask(|reply| Message::FastForward(seen, reply)).await.map(Answer::Behind)
             }
             Request::PromisedHandover => self.ask(Message::PromisedHandover).await.map(Answer::Handover),
             Request::Compact => notify(Message::Compact).await,
@@ -139,14 +144,14 @@ impl Held {
     ///
     /// The caller is not trusted. This function computes the signing roots itself, and signs a block or an attestation only if the ledger
     /// has recorded it on disk.
-    async fn sign(&self, wanted: Vec<(Bare, Vec<GroupKey>)>) -> Option<Vec<Signatures>> {
+    async fn sign(&self, wanted: Vec<(ReducedMessage, Vec<GroupKey>)>) -> Option<Vec<Signatures>> {
         let keyring = Arc::clone(self.keyring.get()?);
         let spec = self.spec.get()?;
-        let wanted: Vec<_> =
+        let with_roots: Vec<_> =
             wanted.into_iter().map(|(bare, keys)| (bare, bare.signing_root(spec), keys)).collect();
-        let granted = self.recorded_items(&wanted).await;
+        let granted = self.recorded_items(&with_roots).await;
         let sign_all = move || {
-            wanted
+            with_roots
                 .iter()
                 .map(|(bare, root, keys)| sign_if_permitted(&keyring, &granted, bare, *root, keys))
                 .collect()
@@ -155,10 +160,10 @@ impl Held {
     }
 
     /// Asks the ledger which of the wanted blocks and attestations it has recorded on disk.
-    async fn recorded_items(&self, wanted: &[(Bare, Root, Vec<GroupKey>)]) -> Granted {
+    async fn recorded_items(&self, wanted: &[(ReducedMessage, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
         for (bare, signing_root, keys) in wanted {
-            let Some((duty, what)) = bare.record() else { continue };
+            let Some((duty, what)) = bare.ledger_entry() else { continue };
             let items = keys.iter().map(|key| Item { key: *key, what, signing_root: *signing_root });
             by_duty.entry(duty).or_default().extend(items);
         }
@@ -185,15 +190,15 @@ type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
 /// Signs `root`, the signing root of `bare`, for each validator in `keys` that may sign it.
 ///
-/// A block or an attestation must be in `granted`. Any other message must have a harmless domain.
+/// A block or an attestation must be in `granted`. Any other message must be of a kind that cannot lose stake or move funds.
 fn sign_if_permitted(
     keyring: &Keyring,
     granted: &Granted,
-    bare: &Bare,
+    bare: &ReducedMessage,
     root: Root,
     keys: &[GroupKey],
 ) -> Signatures {
-    let is_permitted = |key: &GroupKey| match bare.record() {
+    let is_permitted = |key: &GroupKey| match bare.ledger_entry() {
         Some((_, what)) => granted.contains(&(*key, what, root)),
         None => bare.is_harmless(),
     };

@@ -8,9 +8,10 @@ use crate::SqliteStore;
 
 /// The right to sign certain blocks or attestations once. The value cannot be cloned.
 ///
-/// There are two sources. [`LedgerStore::permit_to_sign`] of the ledger file makes the permits that a
-/// [`CustodyHandle`](crate::CustodyHandle) passes on. [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys) makes permits for
-/// whole keys only.
+/// A signing permit has two sources. For key shares, the source is [`LedgerStore::permit_to_sign`] on a ledger file. For whole keys, the
+/// source is [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys).
+///
+/// A plain [`Permit`] is not enough to sign, so this example does not compile:
 ///
 /// ```compile_fail,E0308
 /// fn sign(of_any_ledger: slashing::Permit, until: std::time::Instant) -> custody::SigningOrder {
@@ -53,13 +54,18 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        Ok(SigningPermit::new(&ledger.permit_again(request)?, |_| true))
+        // `permit_again` grants only the items that are already recorded. The records are on disk, so every validator may sign.
+        let recorded = ledger.permit_again(request)?;
+        Ok(SigningPermit::new(&recorded, |_validator| true))
     }
 }
 
-/// An in-memory store is not durable, so its signing permits grant nothing.
+/// An in-memory store loses its records at a restart, after which the node could sign a slashable message. So this store never allows a
+/// signature.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        Ok(SigningPermit::new(&ledger.permit_again(request)?, |_| false))
+        // Keep the ledger's refusals, but drop every grant, because no record is on disk.
+        let recorded = ledger.permit_again(request)?;
+        Ok(SigningPermit::new(&recorded, |_validator| false))
     }
 }

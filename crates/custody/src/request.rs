@@ -12,12 +12,12 @@ use crate::order::Message;
 
 /// A request to a node's custody. Each variant is documented at the [`CustodyHandle`](crate::CustodyHandle) method of the same name.
 #[derive(Debug, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the methods say it")]
+#[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Request {
     Check(slashing::Request),
     Permit(slashing::Request),
     PermitToSign(slashing::Request),
-    Sign(Vec<(Bare, Vec<GroupKey>)>),
+    Sign(Vec<(ReducedMessage, Vec<GroupKey>)>),
     SetSlashed(BTreeSet<GroupKey>),
     Expire(Epoch),
     FastForward(Vec<(GroupKey, Watermark)>),
@@ -27,7 +27,7 @@ pub enum Request {
 
 /// The answer to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the methods say it")]
+#[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Answer {
     Checked(Vec<Result<(), Refusal>>),
     Permit(Result<Permit, Refusal>),
@@ -41,18 +41,20 @@ pub enum Answer {
 /// The items that may be signed, and the validators that may not sign.
 pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Refusal)>);
 
-/// A message to sign, reduced to a fixed size. The custody computes the signing domain itself, and never has to parse a block.
+/// A message to sign, reduced to the few fields that determine its signing root. The holder of the key shares computes that root itself,
+/// and never has to parse a block.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Bare {
+pub enum ReducedMessage {
     /// An attestation.
     Attestation(AttestationData),
-    /// A block, whose header binds its root to its slot.
+    /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
-    /// Any other message, as its domain type, epoch and root. The custody signs this variant only if the domain cannot cost the stake.
+    /// Any other message, as its domain type, epoch and root. This variant is signed only if messages of that domain type cannot lose stake
+    /// or move funds.
     Other(DomainType, Epoch, Root),
 }
 
-/// The signatures of one [`Bare`] message.
+/// The signatures of one [`ReducedMessage`] message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
     /// The signing root hashed to the curve, if anything was signed.
@@ -88,16 +90,17 @@ impl<'de> Deserialize<'de> for Point {
     }
 }
 
-impl Bare {
-    /// Reduces a message to its bare form. Returns `None` for a registration or a deposit, which a running node never signs.
-    pub(crate) fn of(message: &Message, spec: &Spec) -> Option<Bare> {
+impl ReducedMessage {
+    /// Reduces a message to the fields that determine its signing root. Returns `None` for a registration or a deposit, which a running
+    /// node never signs.
+    pub(crate) fn of(message: &Message, spec: &Spec) -> Option<ReducedMessage> {
         let other = |signed: &Signed| {
             let (purpose, epoch) = signed.purpose(spec);
-            Bare::Other(purpose, epoch, signed.object_root(spec))
+            ReducedMessage::Other(purpose, epoch, signed.object_root(spec))
         };
         match message {
-            Message::Duty(Signed::Attestation { data, .. }) => Some(Bare::Attestation(*data)),
-            Message::Duty(Signed::Block(proposal)) => Some(Bare::Block(*proposal.header())),
+            Message::Duty(Signed::Attestation { data, .. }) => Some(ReducedMessage::Attestation(*data)),
+            Message::Duty(Signed::Block(proposal)) => Some(ReducedMessage::Block(*proposal.header())),
             Message::Duty(signed) => Some(other(signed)),
             Message::Payload(payload) => {
                 Some(other(&Signed::Payload { slot: payload.slot(), root: payload.root() }))
@@ -109,24 +112,26 @@ impl Bare {
     /// The 32 bytes that the signature is over.
     pub fn signing_root(&self, spec: &Spec) -> Root {
         let (purpose, epoch, root) = match *self {
-            Bare::Attestation(data) => (DomainType::BeaconAttester, data.target.epoch, data.root()),
-            Bare::Block(header) => (DomainType::BeaconProposer, spec.epoch_of(header.slot), header.root()),
-            Bare::Other(purpose, epoch, root) => (purpose, epoch, root),
+            ReducedMessage::Attestation(data) => (DomainType::BeaconAttester, data.target.epoch, data.root()),
+            ReducedMessage::Block(header) => {
+                (DomainType::BeaconProposer, spec.epoch_of(header.slot), header.root())
+            }
+            ReducedMessage::Other(purpose, epoch, root) => (purpose, epoch, root),
         };
         eth::signing_root(root, spec.domain(purpose, epoch))
     }
 
     /// Returns the duty and the entry that the ledger must have recorded, if the message is a block or an attestation.
-    pub(crate) fn record(&self) -> Option<(DutyId, Signable)> {
+    pub(crate) fn ledger_entry(&self) -> Option<(DutyId, Signable)> {
         match *self {
-            Bare::Attestation(AttestationData { slot, source, target, .. }) => Some((
+            ReducedMessage::Attestation(AttestationData { slot, source, target, .. }) => Some((
                 DutyId { slot, kind: Kind::Attestation },
                 Signable::Attestation { source: source.epoch, target: target.epoch },
             )),
-            Bare::Block(BeaconBlockHeader { slot, .. }) => {
+            ReducedMessage::Block(BeaconBlockHeader { slot, .. }) => {
                 Some((DutyId { slot, kind: Kind::Block }, Signable::Block { slot }))
             }
-            Bare::Other(..) => None,
+            ReducedMessage::Other(..) => None,
         }
     }
 
@@ -134,7 +139,7 @@ impl Bare {
     /// decision here.
     pub(crate) fn is_harmless(&self) -> bool {
         use DomainType::*;
-        let Bare::Other(purpose, ..) = self else { return false };
+        let ReducedMessage::Other(purpose, ..) = self else { return false };
         match purpose {
             BeaconProposer | BeaconAttester | Deposit | VoluntaryExit | BlsToExecutionChange
             | ApplicationBuilder => false,

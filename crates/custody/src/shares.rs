@@ -34,22 +34,21 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// A keystore cannot be opened, or a validator's share is missing while another keystore does not belong to the lock.
+    /// A keystore cannot be opened. A keystore that does not belong to the lock is an error only if some validator's share is missing.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
-        let places = index_share_keys(lock);
+        let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;
-        let mut foreign = None;
+        let mut foreign_errors = Vec::new();
         let mut shares = Vec::new();
         for keystore in loaded {
-            match share_of(keystore, &places, lock) {
+            match share_of(keystore, &owners, lock) {
                 Ok(share) => shares.push(share),
-                Err(error) if foreign.is_none() => foreign = Some(error),
-                Err(_) => {}
+                Err(error) => foreign_errors.push(error),
             }
         }
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
         // Ignore a foreign keystore if all shares are present. If a share is missing, report the foreign keystore as the likely cause.
-        if let Some(error) = foreign
+        if let Some(error) = foreign_errors.into_iter().next()
             && validators.len() < lock.validators.len()
         {
             return Err(error);
@@ -57,25 +56,26 @@ impl ShareDirectory<'_> {
         Ok(shares)
     }
 
-    /// Returns every validator's share with the number `own`, in the lock's order. Shares are matched by public key, and not by file name.
+    /// Returns one node's shares of all validators, in the lock's order. `share_number` is that node's share number. Shares are matched by
+    /// public key, and not by file name.
     ///
     /// # Errors
     /// As [`ShareDirectory::secret_shares`], or a share is missing.
-    pub fn all_of(self, lock: &Lock, own: ShareIndex) -> Result<NodeShares, Error> {
-        let held = self.secret_shares(lock)?.into_iter().filter(|share| share.index == own);
-        let mut held: BTreeMap<_, _> = held.map(|share| (share.validator, share.secret)).collect();
+    pub fn shares_of_node(self, lock: &Lock, share_number: ShareIndex) -> Result<NodeShares, Error> {
+        let with_number = self.secret_shares(lock)?.into_iter().filter(|share| share.index == share_number);
+        let mut held: BTreeMap<_, _> = with_number.map(|share| (share.validator, share.secret)).collect();
         let keys = lock.validators.iter().map(|validator| validator.group_key);
         let in_lock_order = keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key }));
         let shares = in_lock_order.collect::<Result<Vec<_>, _>>()?;
         Ok(NodeShares::from(shares))
     }
 
-    /// Checks that every validator's share with the number `own` is present and decrypts.
+    /// Checks that every validator's share with the number `share_number` is present and decrypts.
     ///
     /// # Errors
-    /// As [`ShareDirectory::all_of`].
-    pub fn require_all_of(self, lock: &Lock, own: ShareIndex) -> Result<(), Error> {
-        self.all_of(lock, own).map(drop)
+    /// As [`ShareDirectory::shares_of_node`].
+    pub fn require_all_of(self, lock: &Lock, share_number: ShareIndex) -> Result<(), Error> {
+        self.shares_of_node(lock, share_number).map(drop)
     }
 
     /// Decrypts the keystores of the `wanted` validators into one keyring per share number. Describes unusable keystores in `problems`.
@@ -89,34 +89,35 @@ impl ShareDirectory<'_> {
         problems: &mut Vec<String>,
     ) -> Result<BTreeMap<ShareIndex, Keyring>, Error> {
         let mut keyrings = BTreeMap::new();
-        let (mut found, mut failures) = match KeystoreDirectory::read(self.path, self.passphrase) {
+        let (mut found, mut unusable_files) = match KeystoreDirectory::read(self.path, self.passphrase) {
             Ok(read) => read,
             Err(error) => {
                 problems.push(error.to_string());
                 return Ok(keyrings);
             }
         };
-        let places = index_share_keys(lock);
+        let owners = index_share_keys(lock);
         for (path, declared) in found.declared() {
             if let Some(key) = declared
-                && !places.contains_key(&key)
+                && !owners.contains_key(&key)
             {
-                failures.push(not_a_share_error(path.to_owned(), key, lock));
+                unusable_files.push(not_a_share_error(path.to_owned(), key, lock));
             }
         }
-        found.retain(|key| places.get(key).is_some_and(|(validator, _)| wanted.contains(validator)));
+        found.retain(|key| owners.get(key).is_some_and(|(validator, _)| wanted.contains(validator)));
         let results = Mutex::new(Vec::new());
         found.decrypt_each(std::thread::available_parallelism().map_or(1, usize::from), |loaded| {
-            let share = loaded.and_then(|loaded| share_of(loaded, &places, lock));
+            let share = loaded.and_then(|loaded| share_of(loaded, &owners, lock));
             results.lock().push(share);
         });
-        for result in results.into_inner().into_iter().chain(failures.into_iter().map(Err)) {
+        for result in results.into_inner().into_iter().chain(unusable_files.into_iter().map(Err)) {
             match result {
                 Ok(SecretShare { index, secret, .. }) => {
                     let keyring =
                         keyrings.entry(index).or_insert_with(|| Keyring::new(&share_keys(lock, index)));
                     keyring.add(secret)?;
                 }
+                // In this function, only a keystore with a validator's whole key gives `Error::InFile`.
                 Err(whole_key @ Error::InFile { .. }) => return Err(whole_key),
                 Err(error) => problems.push(error.to_string()),
             }
@@ -134,24 +135,27 @@ pub fn share_keys(lock: &Lock, index: ShareIndex) -> Vec<(GroupKey, ShareKey)> {
 }
 
 /// Maps each public key share of a lock to its validator and its share number.
-type Places = BTreeMap<PublicKeyBytes, (GroupKey, ShareIndex)>;
+type ShareOwners = BTreeMap<PublicKeyBytes, (GroupKey, ShareIndex)>;
 
-fn index_share_keys(lock: &Lock) -> Places {
-    let mut places = Places::new();
+/// Maps each public key share of the lock to its validator and its share number.
+fn index_share_keys(lock: &Lock) -> ShareOwners {
+    let mut owners = ShareOwners::new();
     for validator in &lock.validators {
-        let numbered = validator.shares.iter().zip((1..=u8::MAX).filter_map(ShareIndex::new));
-        places.extend(numbered.map(|(share, index)| (share.0, (validator.group_key, index))));
+        let share_numbers = (1..=u8::MAX).filter_map(ShareIndex::new);
+        for (share, number) in validator.shares.iter().zip(share_numbers) {
+            owners.insert(share.0, (validator.group_key, number));
+        }
     }
-    places
+    owners
 }
 
 fn share_of(
     LoadedKeystore { path, secret }: LoadedKeystore,
-    places: &Places,
+    owners: &ShareOwners,
     lock: &Lock,
 ) -> Result<SecretShare, Error> {
     let key = PublicKeyBytes(secret.public_key().to_bytes());
-    let (validator, index) = *places.get(&key).ok_or_else(|| not_a_share_error(path, key, lock))?;
+    let (validator, index) = *owners.get(&key).ok_or_else(|| not_a_share_error(path, key, lock))?;
     Ok(SecretShare { validator, index, secret })
 }
 

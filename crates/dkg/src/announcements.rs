@@ -38,7 +38,7 @@ struct OwnAnnouncement {
     announcement: EncodedAnnouncement,
     signatures: BTreeMap<PeerIndex, Vec<u8>>,
     /// The announcement with the signatures of all operators.
-    complete: Option<Arc<EndorsedAnnouncement>>,
+    fully_endorsed: Option<Arc<EndorsedAnnouncement>>,
 }
 
 impl Announcements {
@@ -59,8 +59,8 @@ impl Announcements {
         self.drafts.remove(&topic);
         let signature = plan.key.sign(&announcement.digest).to_vec();
         let signatures = BTreeMap::from([(plan.me(), signature)]);
-        let own = OwnAnnouncement { announcement, signatures, complete: None };
-        out.extend(plan.others().map(|of| own.endorsement_request(of)));
+        let own = OwnAnnouncement { announcement, signatures, fully_endorsed: None };
+        out.extend(plan.others().map(|peer| own.endorsement_request(peer)));
         self.own.insert(topic, own);
         self.send_if_endorsed(plan, topic, out);
     }
@@ -111,8 +111,8 @@ impl Announcements {
         from: PeerIndex,
         announcement: EndorsedAnnouncement,
     ) -> Result<Announcement, Failure> {
-        let EndorsedAnnouncement { announcement: EncodedAnnouncement { content, digest, .. }, signatures } =
-            announcement;
+        let signatures = announcement.signatures;
+        let EncodedAnnouncement { content, digest, .. } = announcement.announcement;
         let topic = content.topic();
         if self.accepted.get(&(from, topic)) == Some(&digest) {
             return Ok(content);
@@ -124,9 +124,10 @@ impl Announcements {
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // Our own signature is not proof enough: it may come from an earlier attempt, before this node lost its journal. So require that we
-        // have endorsed this digest in the current attempt.
-        if self.endorsed.get(&(from, topic)).is_none_or(|(known, _)| *known != digest) {
+        // Our signature may come from an earlier attempt, before this node lost its journal. The peer could then have two endorsed
+        // announcements on this topic. So require that we have endorsed this digest in the current attempt.
+        let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
+        if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));
         }
         self.accepted.insert((from, topic), digest);
@@ -135,18 +136,19 @@ impl Announcements {
 
     /// Resends our announcements, or our requests for endorsement, to a peer that has reconnected.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
-        for own in self.own.values() {
-            match &own.complete {
-                Some(complete) => out.push(Output::Announce { to, announcement: Arc::clone(complete) }),
-                None if !own.signatures.contains_key(&to) => out.push(own.endorsement_request(to)),
-                None => {}
+        for ours in self.own.values() {
+            let has_peer_endorsed = ours.signatures.contains_key(&to);
+            if let Some(announcement) = &ours.fully_endorsed {
+                out.push(Output::Announce { to, announcement: Arc::clone(announcement) });
+            } else if !has_peer_endorsed {
+                out.push(ours.endorsement_request(to));
             }
         }
     }
 
     /// Returns the peers that have not yet endorsed our first incomplete announcement.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
-        let Some(incomplete) = self.own.values().find(|own| own.complete.is_none()) else {
+        let Some(incomplete) = self.own.values().find(|own| own.fully_endorsed.is_none()) else {
             return Vec::new();
         };
         plan.others().filter(|peer| !incomplete.signatures.contains_key(peer)).collect()
@@ -155,19 +157,23 @@ impl Announcements {
     /// Sends our announcement on `topic` to all peers, as soon as every operator has signed it.
     fn send_if_endorsed(&mut self, plan: &Plan, topic: Topic, out: &mut Vec<Output>) {
         let Some(own) = self.own.get_mut(&topic) else { return };
-        if own.complete.is_some() || own.signatures.len() < usize::from(plan.operators()) {
+        if own.fully_endorsed.is_some() || own.signatures.len() < usize::from(plan.operators()) {
             return;
         }
         let signatures = own.signatures.values().cloned().collect();
-        let complete = Arc::new(EndorsedAnnouncement { announcement: own.announcement.clone(), signatures });
-        out.extend(plan.others().map(|to| Output::Announce { to, announcement: Arc::clone(&complete) }));
-        own.complete = Some(complete);
+        let fully_endorsed =
+            Arc::new(EndorsedAnnouncement { announcement: own.announcement.clone(), signatures });
+        out.extend(
+            plan.others().map(|to| Output::Announce { to, announcement: Arc::clone(&fully_endorsed) }),
+        );
+        own.fully_endorsed = Some(fully_endorsed);
     }
 }
 
 impl OwnAnnouncement {
-    fn endorsement_request(&self, of: PeerIndex) -> Output {
-        Output::AskEndorsement { of, announcement: self.announcement.clone() }
+    /// Returns the request that `endorser` sign this announcement.
+    fn endorsement_request(&self, endorser: PeerIndex) -> Output {
+        Output::AskEndorsement { of: endorser, announcement: self.announcement.clone() }
     }
 }
 

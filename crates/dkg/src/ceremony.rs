@@ -22,8 +22,9 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output is part of the ceremony's end. A restarted node must still carry out these outputs.
-pub fn is_end(output: &Output) -> bool {
+/// Whether the output is one of the last outputs of a finished or failed ceremony. A restarted node drops the other outputs of its replayed
+/// journal, but must carry out these outputs.
+pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
 
@@ -58,7 +59,7 @@ pub struct Ceremony {
     peers: Peers,
     stage: Stage,
     /// Whether the current stage's work has begun, which happens when all operators have reached the stage.
-    has_begun: bool,
+    has_stage_begun: bool,
     is_over: bool,
     announcements: Announcements,
     key_generation: KeyGeneration,
@@ -80,7 +81,7 @@ impl Ceremony {
             plan,
             seed,
             stage: Stage::Gathering,
-            has_begun: false,
+            has_stage_begun: false,
             is_over: false,
             announcements: Announcements::default(),
             signatures: Signatures::default(),
@@ -95,27 +96,29 @@ impl Ceremony {
         if self.is_over {
             return;
         }
-        let mut result = self.apply_input(input, out);
+        let applied = self.apply_input(input, out);
         // Once the lock is complete, a peer's bad message must not make the ceremony fail.
-        if self.stage >= Stage::Storing {
-            result = Ok(());
-        }
+        let is_lock_complete = self.stage >= Stage::Storing;
+        let result = if is_lock_complete { Ok(()) } else { applied };
         if let Err(failure) = result.and_then(|()| self.advance(out)) {
             self.is_over = true;
-            // The new lock cannot be completed without this node's signature, so the old shares can safely continue to sign.
-            if self.stage >= Stage::Lock && !self.has_signed() && self.handover.is_bound(&self.plan) {
+            // Our ledger may have promised to stop the old shares. If this node has not signed the new lock, nobody can complete that lock.
+            // The promise can then be withdrawn safely.
+            let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
+            if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
             }
             out.push(Output::Failed(failure));
         }
     }
 
-    /// Turns the outputs of a replayed journal, in `out`, into the outputs that are still due after a restart.
+    /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
+    /// that are still due.
     ///
     /// Keeps the outputs that end the ceremony, and repeats the unanswered requests to the caller. Messages for peers are dropped, because
     /// the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
-        out.retain(is_end);
+        out.retain(is_final_output);
         // Always report the current step. A peer may be waiting for that report, even if this node has finished.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
@@ -123,10 +126,10 @@ impl Ceremony {
         }
         out.extend(self.announcements.drafts().cloned().map(Output::Encode));
         self.handover.resume(out);
-        if self.stage == Stage::Lock && self.has_begun {
-            out.extend(self.handover.unpromised(&self.plan).map(Output::PromiseHandover));
+        if self.stage == Stage::Lock && self.has_stage_begun {
+            out.extend(self.handover.epoch_to_promise(&self.plan).map(Output::PromiseHandover));
         }
-        if self.stage == Stage::Storing && self.has_begun && !self.is_stored {
+        if self.stage == Stage::Storing && self.has_stage_begun && !self.is_stored {
             out.extend(self.result().map(|result| Output::Store(Box::new(result))));
         }
     }
@@ -142,33 +145,35 @@ impl Ceremony {
     /// Returns this node's key shares for a finished lock that another operator has supplied, or `None` if this ceremony did not make that
     /// lock.
     ///
-    /// A verified lock proves that all operators have their shares, so a node that missed the end needs nothing else.
+    /// A verified lock proves that all operators have their shares. So a node that missed the last stages of the ceremony can finish with
+    /// that lock.
     pub fn shares_of(&self, lock: &Lock) -> Option<Vec<SecretKey>> {
         let position = usize::from(self.plan.share_of(self.plan.me())?.number()) - 1;
-        let keys = self.draft.signers(SignedObject::LockHash);
-        let has_our_keys = |(validator, keys): (&Validator, &Keys)| {
-            let share = validator.shares.get(position);
-            validator.group_key == keys.group_key()
-                && share.is_some_and(|share| share.0.0 == keys.secret.public_key().to_bytes())
-        };
-        let is_from_this_ceremony = !keys.is_empty()
-            && lock.validators.len() == keys.len()
-            && lock.validators.iter().zip(keys).all(has_our_keys);
-        if !is_from_this_ceremony {
+        let our_keys = self.draft.signers(SignedObject::LockHash);
+        if our_keys.is_empty() || lock.validators.len() != our_keys.len() {
             return None;
         }
-        Some(keys.iter().map(|keys| keys.secret.clone()).collect())
+        let has_our_keys = |(validator, keys): (&Validator, &Keys)| {
+            let our_share = cluster::ShareKey(eth::PublicKeyBytes(keys.secret.public_key().to_bytes()));
+            validator.group_key == keys.group_key() && validator.shares.get(position) == Some(&our_share)
+        };
+        if !lock.validators.iter().zip(our_keys).all(has_our_keys) {
+            return None;
+        }
+        Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether another operator may already have a complete lock. That is possible once this node has signed the lock. It is also possible
-    /// if this node is leaving the cluster, because the lock does not need its signature.
+    /// Whether this node has signed the lock, so that another operator may already have a complete lock.
+    ///
+    /// The lock does not need the signature of a node that is leaving the cluster. Such a node counts as having signed once it reaches
+    /// [`Stage::NodeSignatures`].
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
 
     /// Whether this node has sent its signature of the lock, or the placeholder that a leaving operator sends instead.
     fn has_announced_signature(&self) -> bool {
-        self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_begun)
+        self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_stage_begun)
     }
 
     /// Returns the last epoch in which the old shares may sign, if this ceremony replaces shares. The epoch is known before any operator
@@ -179,7 +184,8 @@ impl Ceremony {
 
     /// Returns the current stage, and the operators that the ceremony is waiting for.
     pub fn waiting(&self) -> Waiting {
-        let peers = if self.has_begun { self.missing() } else { self.peers.late(&self.plan, self.stage) };
+        let peers =
+            if self.has_stage_begun { self.missing() } else { self.peers.not_yet_at(&self.plan, self.stage) };
         Waiting { stage: self.stage, peers }
     }
 
@@ -187,9 +193,9 @@ impl Ceremony {
     fn apply_input(&mut self, input: Input, out: &mut Vec<Output>) -> Result<(), Failure> {
         match input {
             Input::Joined(peer) => self.on_peer_joined(peer, out),
-            Input::Left(peer) => self.peers.left(peer),
-            Input::Restarted => self.peers.await_all(),
-            Input::Reached { peer, step } => self.peers.reached(peer, step),
+            Input::Left(peer) => self.peers.mark_disconnected(peer),
+            Input::Restarted => self.peers.reset_presence(),
+            Input::Reached { peer, step } => self.peers.record_step(peer, step),
             Input::Encoded(announcement) => self.announcements.begin(&self.plan, announcement, out),
             Input::Endorse { from, announcement, request_id } => {
                 let result = self.announcements.endorse(&self.plan, from, (&announcement, request_id), out);
@@ -219,7 +225,8 @@ impl Ceremony {
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
             Input::HandoverPromised => {
-                if self.handover.unpromised(&self.plan).is_some() {
+                // This node has delayed signing the lock until the promise is on disk. Ignore a confirmation that was not awaited.
+                if self.handover.epoch_to_promise(&self.plan).is_some() {
                     self.handover.mark_promised();
                     self.sign(out);
                 }
@@ -232,7 +239,7 @@ impl Ceremony {
 
     /// Marks a peer as connected, and resends the messages that the peer may have missed.
     fn on_peer_joined(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
-        self.peers.joined(peer);
+        self.peers.mark_connected(peer);
         self.announcements.resend(peer, out);
         self.key_generation.resend(peer, out);
         self.signatures.resend(self.plan.me(), peer, out);
@@ -256,23 +263,23 @@ impl Ceremony {
     /// Advances through the stages until one of them has to wait.
     fn advance(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         loop {
-            if !self.has_begun {
-                if !self.peers.late(&self.plan, self.stage).is_empty() {
+            if !self.has_stage_begun {
+                if !self.peers.not_yet_at(&self.plan, self.stage).is_empty() {
                     return Ok(());
                 }
-                self.has_begun = true;
+                self.has_stage_begun = true;
                 self.begin_stage(out)?;
             }
             if !self.try_finish_stage(out)? {
                 return Ok(());
             }
-            let Some(next) = self.plan.after(self.stage) else {
+            let Some(next) = self.plan.stage_after(self.stage) else {
                 self.is_over = true;
                 out.push(Output::Finished);
                 return Ok(());
             };
             self.stage = next;
-            self.has_begun = false;
+            self.has_stage_begun = false;
             out.push(Output::Step(self.plan.step(next)));
         }
     }
@@ -288,16 +295,26 @@ impl Ceremony {
                 let missing_for_keys = self.key_generation.missing(&self.plan);
                 if missing_for_keys.is_empty() { self.handover.missing(&self.plan) } else { missing_for_keys }
             }
-            Stage::Lock if self.handover.unpromised(&self.plan).is_some() => vec![self.plan.me()],
-            Stage::Deposits | Stage::Registrations | Stage::Lock if self.is_leaving() => Vec::new(),
-            Stage::Deposits | Stage::Registrations | Stage::Lock => {
-                let objects = self.objects_to_sign();
-                let missing = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
-                missing.max_by_key(Vec::len).unwrap_or_default()
-            }
+            Stage::Deposits | Stage::Registrations | Stage::Lock => self.missing_share_signers(),
             Stage::NodeSignatures => self.node_signatures.missing(self.plan.participants()),
             Stage::Gathering | Stage::Storing | Stage::Done | Stage::Leaving => Vec::new(),
         }
+    }
+
+    /// Returns the operators whose key shares have yet to sign in the current stage.
+    fn missing_share_signers(&self) -> Vec<PeerIndex> {
+        // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
+        if self.stage == Stage::Lock && self.handover.epoch_to_promise(&self.plan).is_some() {
+            return vec![self.plan.me()];
+        }
+        // A node that is leaving the cluster collects no signatures.
+        if self.is_leaving() {
+            return Vec::new();
+        }
+        // Report the object that lacks the most signers. That list is empty only if every object has all signatures.
+        let objects = self.objects_to_sign();
+        let missing = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
+        missing.max_by_key(Vec::len).unwrap_or_default()
     }
 
     /// Returns the objects that the key shares sign in the current stage.
@@ -324,13 +341,15 @@ impl Ceremony {
                 if !self.is_leaving() {
                     self.draft.build_lock(&self.plan, self.seed.draw("lock check", 0))?;
                 }
-                // The ledger must promise the old shares' last epoch before this node signs, or old and new shares could overlap.
-                match self.handover.unpromised(&self.plan) {
+                // Before this node signs the lock, its ledger must promise that the old shares sign nothing after their last epoch.
+                // Otherwise old and new shares could sign in the same epoch.
+                match self.handover.epoch_to_promise(&self.plan) {
                     Some(handover) => out.push(Output::PromiseHandover(handover)),
                     None => self.sign(out),
                 }
             }
             Stage::NodeSignatures => self.sign_with_node_key(out),
+            // A node that is leaving the cluster has no result to store.
             Stage::Storing if self.is_leaving() => self.is_stored = true,
             Stage::Storing => {
                 self.draft.lock_mut().check(Check::NodeSignatures).map_err(Failure::without_culprit)?;
@@ -341,47 +360,67 @@ impl Ceremony {
         Ok(())
     }
 
-    /// If all operators have done the current stage's work, stores the result in the lock draft and returns true.
+    /// Returns whether all operators have done the current stage's work. If so, the stage's result is stored in the lock draft.
     fn try_finish_stage(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         match self.stage {
-            Stage::Gathering | Stage::Done | Stage::Leaving => return Ok(true),
-            Stage::Storing => return Ok(self.is_stored),
-            Stage::Keys => {
-                let has_keys =
-                    self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
-                if let Some(session) = self.key_generation.session() {
-                    if let Some(report) = self.handover.report(&self.plan, session) {
-                        self.announcements.encode(report, out);
-                    }
-                    self.handover.check(session)?;
-                }
-                if !has_keys || !self.handover.missing(&self.plan).is_empty() {
+            Stage::Gathering | Stage::Done | Stage::Leaving => Ok(true),
+            Stage::Storing => Ok(self.is_stored),
+            Stage::Keys => self.try_finish_keys(out),
+            Stage::Deposits | Stage::Registrations | Stage::Lock | Stage::NodeSignatures => {
+                if !self.missing().is_empty() {
                     return Ok(false);
                 }
-                self.draft = LockDraft::new(&self.plan, self.key_generation.generated_keys())?;
+                // A node that is leaving the cluster builds no lock.
+                if !self.is_leaving() {
+                    self.add_signatures_to_draft()?;
+                }
+                Ok(true)
             }
-            _ if !self.missing().is_empty() => return Ok(false),
-            _ if self.is_leaving() => {}
-            // The deposit signatures are verified in the next stage, in one batch with the registrations.
-            Stage::Deposits => {}
+        }
+    }
+
+    /// Advances the key generation, and the agreement on the old shares' last epoch. Once both are complete, starts the lock draft and
+    /// returns true.
+    fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
+        let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
+        if let Some(session) = self.key_generation.session() {
+            if let Some(report) = self.handover.report(&self.plan, session) {
+                self.announcements.encode(report, out);
+            }
+            self.handover.check(session)?;
+        }
+        let has_all_reports = self.handover.missing(&self.plan).is_empty();
+        let is_finished = has_keys && has_all_reports;
+        if is_finished {
+            self.draft = LockDraft::new(&self.plan, self.key_generation.generated_keys())?;
+        }
+        Ok(is_finished)
+    }
+
+    /// Verifies the signatures of the current stage, and stores them in the lock draft. All signatures must have arrived.
+    fn add_signatures_to_draft(&mut self) -> Result<(), Failure> {
+        match self.stage {
             Stage::Registrations => {
-                let signed = self.draft.signed_messages(&self.plan);
+                let objects = self.draft.objects_with_roots(&self.plan);
                 let keys = self.draft.signers(SignedObject::Registrations);
                 let seed = self.seed.draw("coefficients", 0);
-                let signatures = self.signatures.combine(&self.plan, keys, &signed, seed)?;
+                let signatures = self.signatures.combine(&self.plan, keys, &objects, seed)?;
                 self.draft.take_signatures(signatures);
             }
             Stage::Lock => {
-                let signed = (self.draft.signers(SignedObject::LockHash), &self.draft.hash());
-                let sum = self.signatures.sum(&self.plan, SignedObject::LockHash, signed)?;
+                let keys_and_hash = (self.draft.signers(SignedObject::LockHash), &self.draft.hash());
+                let sum = self.signatures.sum(&self.plan, SignedObject::LockHash, keys_and_hash)?;
                 self.draft.lock_mut().signature_aggregate = sum.to_bytes().to_vec();
             }
             Stage::NodeSignatures => {
                 let signatures = self.check_node_signatures()?;
                 self.draft.lock_mut().node_signatures = signatures;
             }
+            // The deposit signatures are verified in the next stage, in one batch with the registrations.
+            Stage::Deposits => {}
+            Stage::Gathering | Stage::Keys | Stage::Storing | Stage::Done | Stage::Leaving => {}
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Signs the current stage's objects with this node's key shares.
@@ -406,15 +445,17 @@ impl Ceremony {
         self.announcements.encode(Announcement::NodeSignature(signature), out);
     }
 
-    /// Verifies every participant's signature of the lock hash. Returns the signatures of the new lock's operators, in their order.
+    /// Verifies the node signature of each operator of the new lock, and returns these signatures in the operators' order. An operator that
+    /// is leaving must have sent the placeholder `LEAVING` instead.
     fn check_node_signatures(&self) -> Result<Vec<Vec<u8>>, Failure> {
         let hash = self.draft.hash();
         let mut signatures = Vec::new();
         for (peer, signature) in self.node_signatures.iter() {
             let is_member = self.plan.share_of(peer).is_some();
-            let is_valid = match self.plan.node(peer) {
-                Some(node) if is_member => node.verify(&hash.0, signature),
-                _ => *signature == LEAVING,
+            let is_valid = if is_member && let Some(node) = self.plan.node(peer) {
+                node.verify(&hash.0, signature)
+            } else {
+                *signature == LEAVING
             };
             if !is_valid {
                 return Err(Failure::by(peer, Cause::NodeSignature));

@@ -21,7 +21,7 @@ impl Failure {
         Failure { culprits: vec![culprit], cause }
     }
 
-    /// A failure for which no operator is known to be at fault.
+    /// Returns the failure for an invalid result, when no operator is known to be at fault. `problem` describes what is invalid.
     pub(crate) fn without_culprit(problem: impl fmt::Display) -> Failure {
         Failure { culprits: Vec::new(), cause: Cause::Result(problem.to_string()) }
     }
@@ -35,7 +35,7 @@ pub enum Cause {
         "it announces different {0} than before: it lies, or it restarted without its journal; then all operators have to start over"
     )]
     Equivocation(Topic),
-    /// An endorsement that is not the operator's signature.
+    /// The operator's signature of our announcement is invalid.
     #[error("its endorsement of our {0} is not its signature")]
     Endorsement(Topic),
     /// An announcement without the signatures of all operators.
@@ -61,7 +61,7 @@ pub enum Cause {
     /// A wrong proof of knowledge of the committed secret.
     #[error("its proof for its commitment for validator {0} is wrong")]
     Proof(u32),
-    /// A share that does not match the dealer's commitment.
+    /// The share that the dealer sent us for this validator does not match the dealer's commitment.
     #[error("its share for us of validator {0} does not match its commitment")]
     Share(u32),
     /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
@@ -82,7 +82,8 @@ pub enum Cause {
     /// A message without a valid signature by the operator's key for the ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
-    /// The message claims a different sender, or names an operator that does not take part.
+    /// The operator's message is not allowed. For example, the message claims a different sender, or names an operator that does not take
+    /// part.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.
@@ -103,7 +104,8 @@ pub enum Cause {
     /// the operator and to us.
     #[error("the keys of operator {}'s shares do not follow from the commitments that this node received", .0.0)]
     ShareKeys(PeerIndex),
-    /// A member's complaint has no answer. Either the dealer withheld the share, or the member did not send the complaint to the dealer.
+    /// A dealer (the first field) has not answered the complaint of a member (the second field). Either the dealer withheld the share, or
+    /// the member did not send the complaint to the dealer.
     #[error(
         "operator {} complained about its share from operator {}, which revealed none: one of the two lies", .1.0, .0.0
     )]
@@ -121,8 +123,8 @@ pub enum Cause {
     /// The operator's node signature does not verify against our lock hash.
     #[error("its node signed another lock")]
     NodeSignature,
-    /// The old shares have already signed after their agreed last epoch. Either the ceremony took too long, or too many operators reported
-    /// a false epoch.
+    /// The agreed last epoch is too early, because the old shares have already signed in a later epoch. That happens if the ceremony runs
+    /// past the agreed epoch, or if too many operators report a false, low epoch.
     #[error(
         "the old key shares were to expire after epoch {last}, but have signed up to epoch {signed}: start over"
     )]

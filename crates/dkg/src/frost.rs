@@ -1,10 +1,11 @@
 //! FROST's key generation (Komlo and Goldberg 2020, figure 1), for all validators at once.
 //!
 //! ```text
-//!  round 1   deal():       a secret polynomial for each validator ─► commitments and proofs to all operators
-//!                                                                 └► to each member its share
-//!  round 2   compute():    our secret is the sum of our shares, the keys follow from the commitments ─► keys to all operators
-//!            is_agreed():  all operators have computed the same
+//!  round 1   deal()        Draw a secret polynomial for each validator.
+//!                          Send the commitments and proofs to all operators, and send each member its shares.
+//!  round 2   compute()     Add up the shares that we received. Derive the public keys from the commitments.
+//!                          Send the public keys to all operators.
+//!            is_agreed()   Check that all operators have computed the same public keys.
 //! ```
 
 use bls::{Commitment, GroupPublicKey, Polynomial, PublicKey, SecretKey, are_proved, decode_keys};
@@ -130,11 +131,12 @@ impl Frost {
         Ok(())
     }
 
-    /// Computes the keys of all validators once every operator has dealt. Returns our round 2 announcement on that call, and `None`
-    /// otherwise.
+    /// Computes the keys of all validators, and returns our round 2 announcement. Returns `None` if a dealer's message is missing, or if
+    /// the keys were already computed.
     pub(crate) fn compute(&mut self) -> Result<Option<Announcement>, Failure> {
-        let have_all_dealt = self.missing_deals().is_empty();
-        if !self.computed.is_empty() || !have_all_dealt {
+        let is_already_computed = !self.computed.is_empty();
+        let is_deal_missing = !self.missing_deals().is_empty();
+        if is_already_computed || is_deal_missing {
             return Ok(None);
         }
         for validator in 0..self.validators {
@@ -147,9 +149,11 @@ impl Frost {
         Ok(Some(Announcement::FrostKeys(claims)))
     }
 
-    /// Whether all operators have announced the same keys.
+    /// Returns true once all operators have announced the keys that we computed, and false while keys are still missing. Fails if an
+    /// operator has announced other keys.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
-        if self.computed.is_empty() || !self.claims.missing(self.operators()).is_empty() {
+        let is_claim_missing = !self.claims.missing(self.operators()).is_empty();
+        if self.computed.is_empty() || is_claim_missing {
             return Ok(false);
         }
         for (member, claims) in self.claims.iter() {
@@ -190,21 +194,24 @@ impl Frost {
         let position = validator as usize;
         let commitments: Vec<&Commitment> =
             self.commitments.iter().map(|(_, commitments)| &commitments[position]).collect();
-        let sum = Commitment::sum(&commitments);
-        let secret = SecretKey::sum(self.shares.iter().map(|(_, shares)| &shares[position]));
+        let summed_commitment = Commitment::sum(&commitments);
+        let summed_share = SecretKey::sum(self.shares.iter().map(|(_, shares)| &shares[position]));
         // Checking the summed share against the summed commitment is enough. Only a mismatch needs a check of each dealer.
-        let is_valid =
-            matches!((&sum, &secret), (Ok(sum), Ok(secret)) if sum.confirms(share_index(self.me), secret));
+        let is_valid = match (&summed_commitment, &summed_share) {
+            (Ok(commitment), Ok(share)) => commitment.confirms(share_index(self.me), share),
+            _ => false,
+        };
         if !is_valid {
             let culprits = self.dealers_with_wrong_share(position);
             if !culprits.is_empty() {
                 return Err(Failure { culprits, cause: Cause::Share(validator) });
             }
         }
+        // If every dealer's share is valid, a sum can still be zero. The conversions below report that case.
         let zero_share =
             |member| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
-        let sum = sum.map_err(Failure::without_culprit)?;
-        let secret = secret.map_err(|_| zero_share(self.me))?;
+        let sum = summed_commitment.map_err(Failure::without_culprit)?;
+        let secret = summed_share.map_err(|_| zero_share(self.me))?;
         let mut shares = Vec::new();
         for member in self.operators() {
             shares.push(sum.share_key(share_index(member)).map_err(|_| zero_share(member))?);

@@ -2,9 +2,10 @@
 //! sign in the same epoch (docs/decisions/0013).
 //!
 //! ```text
-//!  each old operator   SignedUpTo        its current epoch, or a later one that its ledger has signed in ─► to all
-//!  every operator      last_epoch()      what f + 1 operators report, plus notice ─► the last epoch of the old shares
-//!  each old operator   PromiseHandover   to its own ledger, before it signs the new lock
+//! 1. Each old operator announces the latest epoch in which its shares may have signed (SignedUpTo).
+//! 2. Every operator takes the highest epoch that f + 1 operators have reached, and adds NOTICE_EPOCHS. That is the last epoch.
+//! 3. Each old operator's ledger promises to sign nothing after the last epoch (PromiseHandover).
+//! 4. Only then does the operator sign the new lock.
 //! ```
 
 use cluster::hash::hash_bytes;
@@ -18,14 +19,14 @@ use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 /// lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
-/// The state of the agreement on the old shares' last epoch, including our ledger's promise not to sign after that epoch.
+/// This node's progress in agreeing on the last epoch in which the old shares may sign.
 #[derive(Debug, Default)]
 pub(crate) struct HandoverAgreement {
-    /// Each old operator's report: its last signed epoch, and the report's [`session_of`] hash.
+    /// Each old operator's report: its last signed epoch, and a hash that ties the report to this ceremony and to that operator.
     signed_up_to: PerOperator<(Epoch, Digest)>,
     is_asked: bool,
     /// The last signed epoch according to our own ledger.
-    own: Option<Epoch>,
+    own_signed_epoch: Option<Epoch>,
     is_promised: bool,
 }
 
@@ -38,21 +39,23 @@ impl HandoverAgreement {
         }
     }
 
-    /// Stores the last signed epoch that our ledger has returned.
+    /// Stores the last signed epoch that our ledger has returned. Ignores the epoch if we have not asked the ledger, or already have its
+    /// answer.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
-        if self.is_asked {
-            self.own.get_or_insert(epoch);
+        if self.is_asked && self.own_signed_epoch.is_none() {
+            self.own_signed_epoch = Some(epoch);
         }
     }
 
-    /// Returns the announcement of our last signed epoch. Returns `None` until our ledger has answered, and after the first announcement.
-    pub(crate) fn report(&mut self, plan: &Plan, session: Digest) -> Option<Announcement> {
+    /// Returns the announcement of our last signed epoch. Returns `None` if our ledger has not answered yet, or if we have already
+    /// announced the epoch.
+    pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
         // A node reports its last signed epoch only once, or two peers could compute different handovers.
         if self.signed_up_to.of(plan.me()).is_some() {
             return None;
         }
-        let epoch = self.own?;
-        let session = session_of(&session, plan.me());
+        let epoch = self.own_signed_epoch?;
+        let session = hash_session_and_reporter(&ceremony_session, plan.me());
         self.signed_up_to.insert_if_absent(plan.me(), (epoch, session));
         Some(Announcement::SignedUpTo { epoch, session })
     }
@@ -64,7 +67,8 @@ impl HandoverAgreement {
         from: PeerIndex,
         (epoch, session): (Epoch, Digest),
     ) -> Result<(), Cause> {
-        if !plan.has_handover() || !plan.is_dealer(from) {
+        let may_report = plan.has_handover() && plan.is_dealer(from);
+        if !may_report {
             return Err(Cause::OperatorIndex);
         }
         self.signed_up_to.insert_if_absent(from, (epoch, session));
@@ -74,7 +78,7 @@ impl HandoverAgreement {
     /// Checks that each report was made for this ceremony, and by the operator that sent it.
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
         for (peer, (_, reported_session)) in self.signed_up_to.iter() {
-            if *reported_session != session_of(&session, peer) {
+            if *reported_session != hash_session_and_reporter(&session, peer) {
                 return Err(Failure::by(peer, Cause::Session));
             }
         }
@@ -88,29 +92,33 @@ impl HandoverAgreement {
 
     /// Returns the last epoch of the old shares, once all reports have arrived. All operators compute the same epoch.
     ///
-    /// The result is `NOTICE_EPOCHS` after the highest epoch that at least f + 1 operators have reached. At least one of these operators is
-    /// honest, so liars cannot postpone the handover. If liars make the epoch too low, the honest ledgers refuse to promise it, and the
-    /// ceremony fails.
+    /// At most f operators may lie. The result is `NOTICE_EPOCHS` after the highest epoch that at least f + 1 operators have reached. One
+    /// of these operators is honest, so liars cannot postpone the last epoch.
+    ///
+    /// Liars could make the epoch too low. An honest ledger that has signed after that epoch then refuses it, and the ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
         }
         let mut epochs: Vec<Epoch> = self.signed_up_to.iter().map(|(_, (epoch, _))| *epoch).collect();
         epochs.sort_unstable();
-        let reached = epochs.iter().nth_back(faults(plan.definition.operators.len()))?;
+        // Skip the f highest reports, which may all be lies.
+        let max_liars = faults(plan.definition.operators.len());
+        let reached = epochs.iter().nth_back(max_liars)?;
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the old shares' last epoch if our ledger has yet to promise it. This node must not sign the new lock before that promise.
-    pub(crate) fn unpromised(&self, plan: &Plan) -> Option<Epoch> {
+    /// Returns the old shares' last epoch if our ledger has yet to record it. This node must not sign the new lock before that record
+    /// exists. Returns `None` if this node has no old shares, which means that it is no dealer.
+    pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
         if self.is_promised || !plan.is_dealer(plan.me()) {
             return None;
         }
         self.last_epoch(plan)
     }
 
-    /// Whether the handover applies to our ledger: this node holds old shares, and their last epoch is agreed.
-    pub(crate) fn is_bound(&self, plan: &Plan) -> bool {
+    /// Whether this node has old shares, and their last epoch is agreed. In a resharing, the dealers are the holders of old shares.
+    pub(crate) fn limits_our_shares(&self, plan: &Plan) -> bool {
         self.last_epoch(plan).is_some() && plan.is_dealer(plan.me())
     }
 
@@ -118,15 +126,16 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the failure for a ledger that has already signed in epoch `signed`, after the agreed last epoch.
+    /// Returns the failure for a last epoch that is too early. `signed` is the latest epoch in which the old shares have signed.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
+        // The ledger is asked only after the last epoch is agreed, so the fallback is never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Repeats the request for our ledger's last signed epoch after a restart, if the request is unanswered.
+    /// Call this after a restart. Asks our ledger again for its last signed epoch, if the ledger has not answered.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
-        if self.is_asked && self.own.is_none() {
+        if self.is_asked && self.own_signed_epoch.is_none() {
             out.push(Output::AskSignedUpTo);
         }
     }
@@ -134,8 +143,8 @@ impl HandoverAgreement {
 
 /// Hashes the ceremony's session together with the reporting operator.
 ///
-/// An endorsed announcement does not name its sender. Without this hash, a liar could replay one honest operator's report to some peers and
-/// a different report to other peers. The peers would then compute different last epochs.
-fn session_of(session: &Digest, reporter: PeerIndex) -> Digest {
+/// An endorsed announcement does not name its sender. Without this hash, a liar could send an honest operator's report to some peers as the
+/// liar's own report, and a different report to other peers. The peers would then compute different last epochs.
+fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

@@ -85,8 +85,8 @@ pub enum Input {
         /// The reason that the peer gave.
         why: String,
     },
-    /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo): the current epoch, or a later one in which the old shares
-    /// have signed.
+    /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo). The value is the higher of two epochs: the current epoch,
+    /// and the latest epoch in the old shares' ledger.
     SignedUpTo(Epoch),
     /// The ledger has durably stored the promise that [`Output::PromiseHandover`](crate::Output::PromiseHandover) asked for.
     HandoverPromised,

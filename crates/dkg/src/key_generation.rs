@@ -16,9 +16,10 @@ pub(crate) enum KeyGeneration {
 }
 
 impl KeyGeneration {
-    /// Selects the algorithm. Resharing always uses Pedersen. New keys use the algorithm that the definition names, except that a change
-    /// among only Phalanx nodes always uses FROST. With Pedersen as Charon speaks it, a few colluding operators can choose and learn a new
-    /// key.
+    /// Selects the algorithm. New shares of existing keys always use Pedersen. New keys use the algorithm that the definition names.
+    ///
+    /// There is one exception: when Phalanx nodes alone add validators, they use FROST. The reason is that Charon's variant of Pedersen
+    /// lets a few colluding operators choose and learn a new key.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         let definition_needs_pedersen =
             plan.definition.dkg_algorithm == "pedersen" && !plan.is_phalanx_only();
@@ -75,8 +76,8 @@ impl KeyGeneration {
         content: Announcement,
     ) -> Result<(), Cause> {
         match (self, content) {
-            (KeyGeneration::Frost(frost), Announcement::FrostCommitments(openings)) => {
-                frost.take_commitments(from, openings, seed)
+            (KeyGeneration::Frost(frost), Announcement::FrostCommitments(commitments)) => {
+                frost.take_commitments(from, commitments, seed)
             }
             (KeyGeneration::Frost(frost), Announcement::FrostKeys(keys)) => frost.take_keys(from, keys),
             (KeyGeneration::Pedersen(pedersen), Announcement::PedersenKeys(keys)) => {

@@ -2,10 +2,7 @@
 //! holds a whole key. A later ceremony can reshare the keys to the same or to different operators.
 //!
 //! ```text
-//!  all peers connected ─► keys: FROST ─► deposits ─► registrations ─► lock hash ─► node signatures ─► Store
-//!                          │  the sum of all        └────────── signed by all shares ───────┘            │
-//!                          │  operators' polynomials                                                     ▼
-//!                          └── announcements: accepted with the signatures of all       a complete, verified lock
+//!  connect ─► make keys ─► sign deposits ─► sign registrations ─► sign the lock with all shares ─► sign it with all nodes ─► store
 //! ```
 //!
 //! The same ceremony adds validators to a running cluster. Resharing uses Pedersen's algorithm, and keeps the deposits and registrations.
@@ -14,13 +11,16 @@
 //! [`Ceremony::step`] takes an [`Input`] and returns [`Output`]s. All randomness comes from a seed, so the same inputs lead to
 //! the same state. A node writes its inputs to a journal and resumes from it after a crash.
 //!
-//! **Never here:** clock, sockets, disk, randomness of its own, protobuf (`net` encodes, and hands in the digests of
-//! announcements), keystores (`custody`).
+//! This crate uses no clock, socket, disk or source of randomness. The crate `net` encodes the messages and computes the digests of
+//! announcements. The crate `custody` writes the keystores.
 //!
-//! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. All operators are both, except that an
-//! operator that joins a running cluster does not deal, and one that leaves is no member. An *announcement* is the same message
-//! for all operators. It counts once every operator has *endorsed* it with a signature, so that no operator can send different
-//! ones. A *culprit* is an operator that provably broke the ceremony; then no operator gets keys.
+//! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. Most operators are both. An operator that joins a
+//! running cluster is no dealer, and an operator that leaves is no member.
+//!
+//! An *announcement* is one message to all operators. An announcement counts once every operator has *endorsed* it with a signature. So no
+//! operator can send different announcements to different peers.
+//!
+//! A *culprit* is an operator that provably broke the ceremony. If there is a culprit, no operator gets keys.
 //!
 //! **Read next:** [`Input`], [`Output`], then `ceremony.rs`, then `frost.rs`; for changes `plan/change.rs`, then `pedersen.rs`
 //! and `pedersen/instance.rs`.
@@ -44,7 +44,7 @@ mod plan;
 mod seed;
 mod signatures;
 
-pub use ceremony::{Ceremony, Stage, Waiting, is_end};
+pub use ceremony::{Ceremony, Stage, Waiting, is_final_output};
 pub use failure::{Cause, Failure};
 pub use handover::NOTICE_EPOCHS;
 pub use input::Input;

@@ -50,8 +50,8 @@ pub enum Announcement {
     SignedUpTo {
         /// The epoch.
         epoch: Epoch,
-        /// A hash of all operators' ephemeral keys and of the reporting operator. The hash prevents the replay of a report from another
-        /// operator or an earlier attempt.
+        /// A hash that covers the sender's number and all operators' ephemeral keys. The hash keeps anyone from replaying this announcement
+        /// as another operator's, or in a later attempt.
         session: Digest,
     },
 }

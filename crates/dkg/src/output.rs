@@ -68,9 +68,9 @@ pub enum Output {
     },
     /// Ask the old shares' ledger for its last signed epoch, and respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     AskSignedUpTo,
-    /// Have the ledger of the old shares promise to sign nothing after this epoch. Respond with
-    /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the promise is on disk, or with
-    /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the ledger has signed later already.
+    /// Record in the old shares' ledger that they sign nothing after this epoch. Respond with
+    /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
+    /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.
     PromiseHandover(Epoch),
     /// Withdraw the ledger's promise to stop signing, because the ceremony has failed and there will be no new shares.
     WithdrawHandover,

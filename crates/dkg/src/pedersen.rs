@@ -1,9 +1,10 @@
-//! Pedersen's algorithm for new keys, or for new shares of existing keys (Pedersen 1991; Gennaro, Jarecki, Krawczyk and Rabin
-//! 1999), as on the wire (docs/protocol/wire.md 6.5).
+//! Pedersen's algorithm, which makes new keys or new shares of existing keys (Pedersen 1991; Gennaro, Jarecki, Krawczyk and Rabin 1999).
+//! docs/protocol/wire.md 6.5 specifies the messages.
 //!
 //! ```text
-//!  announce_key()   our key for the ceremony, to all operators ─► a session for each validator
-//!  advance()        validator by validator: instance.rs ─► all operators announce their share's public key ─► the next one
+//! 1. Every operator announces an ephemeral key. These keys determine one session hash for each validator.
+//! 2. The operators run the algorithm for a batch of validators. `instance.rs` has the run for one validator.
+//! 3. Every operator announces the public keys of its new shares. Then the next batch begins.
 //! ```
 //!
 //! A new key is the sum of all dealers' polynomials. To reshare an existing key, each dealer distributes its old share, and the new
@@ -28,16 +29,16 @@ use crate::{Announcement, Cause, Digest, Failure, Output, PedersenKeys, Pedersen
 use instance::Instance;
 use received::CeremonyKeys;
 
-/// How many validators Phalanx nodes process at the same time. Charon processes one validator at a time.
-const SIDE_BY_SIDE: usize = 64;
+/// The number of validators in one batch, if all nodes run Phalanx. With Charon, a batch has one validator.
+const PHALANX_BATCH_SIZE: usize = 64;
 
 /// The key generation of one node.
 #[derive(Debug)]
 pub(crate) struct Pedersen {
     /// How many validators are processed at the same time.
-    batch: usize,
+    batch_size: usize,
     /// Our ephemeral secret key.
-    own: Option<SecretKey>,
+    ephemeral_secret: Option<SecretKey>,
     keys: PerOperator<PublicKey>,
     /// The ephemeral keys of the ceremony, once all operators have announced their public keys.
     ceremony_keys: Option<CeremonyKeys>,
@@ -45,12 +46,12 @@ pub(crate) struct Pedersen {
     instances: Vec<Instance>,
     /// The range of `instances` in progress. All earlier instances are complete.
     current: Range<usize>,
-    /// The batch of instances before `current`, on which a slower peer may still be working.
+    /// The range of `instances` in the previous batch. A slower peer may still be working on that batch.
     previous: Range<usize>,
     /// Messages that arrived before we knew all ephemeral keys. Each peer may send at most two per validator of the first batch.
-    early: Vec<(PeerIndex, PedersenMessage)>,
+    early_messages: Vec<(PeerIndex, PedersenMessage)>,
     share_keys: BTreeMap<PeerIndex, ShareKeys>,
-    made: Vec<Keys>,
+    generated: Vec<Keys>,
 }
 
 /// The share keys that a peer has announced.
@@ -58,31 +59,31 @@ pub(crate) struct Pedersen {
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
     /// How many times the peer has announced that it receives no share.
-    none: usize,
+    no_share_count: usize,
 }
 
 impl Pedersen {
     pub(crate) fn new(plan: &Plan) -> Pedersen {
         Pedersen {
-            batch: if plan.is_phalanx_only() { SIDE_BY_SIDE } else { 1 },
-            own: None,
+            batch_size: if plan.is_phalanx_only() { PHALANX_BATCH_SIZE } else { 1 },
+            ephemeral_secret: None,
             keys: PerOperator::default(),
             ceremony_keys: None,
             sessions: BTreeMap::new(),
             instances: Vec::new(),
             current: 0..0,
             previous: 0..0,
-            early: Vec::new(),
+            early_messages: Vec::new(),
             share_keys: BTreeMap::new(),
-            made: Vec::new(),
+            generated: Vec::new(),
         }
     }
 
     /// Generates our ephemeral key, and returns the announcement of its public key.
     pub(crate) fn announce_key(&mut self, plan: &Plan, seed: &Seed) -> Result<Announcement, bls::Error> {
-        let own = SecretKey::random(&mut seed.stream("pedersen key", 0))?;
-        let key = own.public_key();
-        self.own = Some(own);
+        let ephemeral_secret = SecretKey::random(&mut seed.stream("pedersen key", 0))?;
+        let key = ephemeral_secret.public_key();
+        self.ephemeral_secret = Some(ephemeral_secret);
         self.keys.insert_if_absent(plan.me(), key);
         Ok(Announcement::PedersenKeys(PedersenKeys {
             key: key.to_bytes(),
@@ -106,7 +107,8 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Passes a peer's message to the instance of its validator. Queues the message if the ephemeral keys are not all known yet.
+    /// Handles a peer's message. An announced public key share is recorded at once. Any other message goes to the instance of its
+    /// validator, or is queued until all ephemeral keys are known.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -117,6 +119,7 @@ impl Pedersen {
             self.share_keys.entry(from).or_default().take(key, plan.validators() as usize);
             return Ok(());
         }
+        // A valid message has at most one entry per operator. A longer message must name operators that do not take part.
         if message.entries() > plan.members().len().max(plan.operators().into()) {
             return Err(Cause::OperatorIndex);
         }
@@ -130,17 +133,19 @@ impl Pedersen {
 
     /// Keeps a message until all ephemeral keys are known. Ignores a duplicate, and fails if the peer has sent too many messages.
     fn queue_early_message(&mut self, from: PeerIndex, message: PedersenMessage) -> Result<(), Cause> {
-        let is_duplicate = self.early.iter().any(|(peer, queued)| *peer == from && *queued == message);
+        let is_duplicate =
+            self.early_messages.iter().any(|(peer, queued)| *peer == from && *queued == message);
         if is_duplicate {
             return Ok(());
         }
-        // Fail instead of dropping an excess message. The journal does not record a resent message, so a dropped message would be missing
-        // after a restart.
-        let queued_count = self.early.iter().filter(|(peer, _)| *peer == from).count();
-        if queued_count >= 2 * self.batch {
+        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses.
+        // Fail instead of dropping a further message. The journal records a message only once, even if the peer resends it. So a replay of
+        // the journal would drop the message for good.
+        let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
+        if queued_count >= 2 * self.batch_size {
             return Err(Cause::OperatorIndex);
         }
-        self.early.push((from, message));
+        self.early_messages.push((from, message));
         Ok(())
     }
 
@@ -151,39 +156,43 @@ impl Pedersen {
         seed: &Seed,
         out: &mut Vec<Output>,
     ) -> Result<bool, Failure> {
-        if self.ceremony_keys.is_none() && !self.begin_instances(plan)? {
-            return Ok(false);
+        if self.ceremony_keys.is_none() {
+            let has_all_ephemeral_keys = self.begin_instances(plan)?;
+            if !has_all_ephemeral_keys {
+                return Ok(false);
+            }
         }
         let ceremony_keys = self.ceremony_keys.as_ref().expect("known since all announced theirs");
         loop {
             for instance in &mut self.instances[self.current.clone()] {
                 instance.advance(plan, ceremony_keys, out)?;
             }
-            if !self.awaited(plan)?.is_empty() {
+            let is_batch_complete = self.awaited(plan)?.is_empty();
+            if !is_batch_complete {
                 return Ok(false);
             }
             if self.current.end == self.instances.len() {
                 break;
             }
             // Every peer has completed the current batch, so the messages of the previous batch need never be resent.
-            self.instances[self.previous.clone()].iter_mut().for_each(Instance::forget);
-            let next_end = self.instances.len().min(self.current.end + self.batch);
+            self.instances[self.previous.clone()].iter_mut().for_each(Instance::drop_all_but_keys);
+            let next_end = self.instances.len().min(self.current.end + self.batch_size);
             self.previous = self.current.clone();
             self.current = self.previous.end..next_end;
             for instance in &mut self.instances[self.current.clone()] {
                 instance.begin(plan, ceremony_keys, seed, out).map_err(Failure::without_culprit)?;
             }
         }
-        if self.made.is_empty() {
-            self.made = self.instances.iter().filter_map(|instance| instance.keys().cloned()).collect();
+        if self.generated.is_empty() {
+            self.generated = self.instances.iter().filter_map(|instance| instance.keys().cloned()).collect();
         }
         Ok(true)
     }
 
-    /// Returns the generated keys in the validators' order. The list is empty until all validators are complete, or if this node is
-    /// leaving.
+    /// Returns the generated keys in the validators' order. The list is empty until all validators are complete. The list stays empty if
+    /// this node is leaving the cluster.
     pub(crate) fn generated_keys(&self) -> &[Keys] {
-        &self.made
+        &self.generated
     }
 
     /// Resends the messages that a reconnected peer may have missed. Resends as few as possible, because Charon mistakes a duplicate for a
@@ -220,29 +229,22 @@ impl Pedersen {
             return Ok(false);
         }
         let keys: BTreeMap<PeerIndex, PublicKey> = self.keys.iter().map(|(peer, key)| (peer, *key)).collect();
-        for (peer, key) in &keys {
-            // Blame neither operator, because either one may have copied the other's key.
-            if let Some((other, _)) =
-                keys.iter().find(|(other, other_key)| *other < peer && *other_key == key)
-            {
-                return Err(Failure { culprits: Vec::new(), cause: Cause::SameKey(*other, *peer) });
-            }
-        }
+        require_distinct_keys(&keys)?;
         for validator in 0..plan.validators() {
             let session = session::session(validator, keys.iter().map(|(peer, key)| (*peer, key)));
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        let own = self.own.clone().expect("ours is among them");
-        self.ceremony_keys = Some(CeremonyKeys { own, keys });
-        for (from, message) in std::mem::take(&mut self.early) {
+        let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
+        self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
+        for (from, message) in std::mem::take(&mut self.early_messages) {
             self.take(plan, from, message).map_err(|why| Failure::by(from, why))?;
         }
         Ok(true)
     }
 
     /// Returns the operators that the current batch is waiting for. The batch waits first for their protocol messages, and then for their
-    /// public key shares.
+    /// public key shares. Fails if a peer has announced other public key shares than we computed.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
         if let Some(instance) =
             self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
@@ -253,11 +255,9 @@ impl Pedersen {
         let mut missing = Vec::new();
         for peer in plan.others() {
             let announced = self.share_keys.get(&peer).unwrap_or(&no_keys);
-            if self
-                .current
-                .clone()
-                .all(|position| self.has_announced_share_key(plan, peer, announced, position))
-            {
+            let is_announced = |position| self.has_announced_share_key(plan, peer, announced, position);
+            let has_announced_all = self.current.clone().all(is_announced);
+            if has_announced_all {
                 continue;
             }
             // The peer has announced enough keys, but they are not the keys that we computed.
@@ -269,7 +269,8 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether `peer` has announced the expected public key share for the validator at `position`.
+    /// Whether `peer` has announced the expected public key share for the validator at `position`. Also true if this node need not wait for
+    /// that announcement.
     fn has_announced_share_key(
         &self,
         plan: &Plan,
@@ -278,9 +279,9 @@ impl Pedersen {
         position: usize,
     ) -> bool {
         let Some(share) = plan.share_of(peer) else {
-            // The peer is leaving, and announces that it has no share. Phalanx nodes do not wait for that message. With Charon, this node
-            // must wait, or Charon would mistake our next deals for that message.
-            return announced.none > position || plan.is_phalanx_only();
+            // The peer is leaving, and sends one empty announcement per validator. Only with Charon must this node wait for the empty
+            // announcement. Otherwise Charon would confuse our next deals with it.
+            return announced.no_share_count > position || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {
             Some(keys) => {
@@ -294,16 +295,30 @@ impl Pedersen {
 }
 
 impl ShareKeys {
-    /// Records an announced public key share. Keeps at most one key per validator, so that a peer cannot exhaust our memory.
+    /// Records an announced public key share, or counts an announcement without a share. Keeps at most `validators` keys, so that a peer
+    /// cannot exhaust our memory.
     fn take(&mut self, key: Option<[u8; 48]>, validators: usize) {
-        match key {
-            Some(key) if self.keys.len() < validators => {
-                self.keys.insert(key);
-            }
-            Some(_) => {}
-            None => self.none += 1,
+        let Some(share_key) = key else {
+            self.no_share_count += 1;
+            return;
+        };
+        if self.keys.len() < validators {
+            self.keys.insert(share_key);
         }
     }
+}
+
+/// Fails if two operators have announced the same ephemeral key.
+fn require_distinct_keys(keys: &BTreeMap<PeerIndex, PublicKey>) -> Result<(), Failure> {
+    for (peer, key) in keys {
+        for (earlier_peer, earlier_key) in keys.range(..*peer) {
+            if earlier_key == key {
+                // Blame neither operator, because either one may have copied the other's key.
+                return Err(Failure { culprits: Vec::new(), cause: Cause::SameKey(*earlier_peer, *peer) });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the public keys of an operator's old shares, which the operator announces before a resharing.

@@ -66,8 +66,9 @@ impl Plan {
     /// The definition is invalid, or `key` does not belong to one of its operators.
     pub fn new(definition: Definition, network: Network, key: NodeKey) -> Result<Plan, Error> {
         let threshold = definition.signing_threshold()?;
-        let nodes = nodes(&definition)?;
+        let nodes = nodes_by_index(&definition)?;
         let me = PeerIndex(definition.share_index(&key.public_key())?.number() - 1);
+        // This call only checks that the deposit amounts are valid.
         definition.deposits_to_sign()?;
         let members = nodes.keys().copied().collect();
         Ok(Plan { definition, network, key, me, nodes, members, threshold, purpose: Purpose::NewCluster })
@@ -75,8 +76,10 @@ impl Plan {
 
     /// Returns this node's position among the operators of the current definition.
     ///
-    /// A joining operator comes after the existing operators, or takes the position of the operator that it replaces. The node's number on
-    /// the wire is its position plus one, which may differ from its share number in the new lock.
+    /// A joining operator comes after the existing operators, or takes the position of the operator that it replaces.
+    ///
+    /// The node's number on the wire is this position plus one. The node's share number in the new lock can differ from that number,
+    /// because the shares are renumbered when operators leave.
     pub fn me(&self) -> PeerIndex {
         self.me
     }
@@ -132,11 +135,11 @@ impl Plan {
 
     /// Whether the ceremony makes new shares of existing keys.
     pub fn is_reshare(&self) -> bool {
-        self.old().is_some()
+        self.cluster_to_reshare().is_some()
     }
 
-    /// Whether the operators agree on a last epoch for the old shares. Without this handover, all nodes must be stopped for two epochs
-    /// before they use the new shares.
+    /// Whether this ceremony sets a last epoch for the old shares. Without such a handover, all nodes must be stopped for two epochs before
+    /// they use the new shares.
     pub fn has_handover(&self) -> bool {
         self.is_reshare() && self.is_phalanx_only()
     }
@@ -163,8 +166,8 @@ impl Plan {
         &self.purpose
     }
 
-    /// The running cluster, if its keys get new shares.
-    pub(crate) fn old(&self) -> Option<&OldCluster> {
+    /// Returns the running cluster if this ceremony is a resharing. Returns `None` otherwise, even if the ceremony adds validators.
+    pub(crate) fn cluster_to_reshare(&self) -> Option<&OldCluster> {
         if let Purpose::Reshare(old) = &self.purpose { Some(old) } else { None }
     }
 
@@ -173,7 +176,7 @@ impl Plan {
         if !self.is_dealer(dealer) {
             return None;
         }
-        let old = self.old()?;
+        let old = self.cluster_to_reshare()?;
         old.keys[validator as usize].shares.get(usize::from(dealer.0)).copied()
     }
 
@@ -205,7 +208,7 @@ impl Plan {
     }
 
     pub(crate) fn is_dealer(&self, peer: PeerIndex) -> bool {
-        let is_joining = self.old().is_some_and(|old| old.joining.contains(&peer));
+        let is_joining = self.cluster_to_reshare().is_some_and(|old| old.joining.contains(&peer));
         self.nodes.contains_key(&peer) && !is_joining
     }
 
@@ -221,7 +224,7 @@ impl Plan {
     }
 }
 
-fn nodes(definition: &Definition) -> Result<BTreeMap<PeerIndex, Operator>, Error> {
+fn nodes_by_index(definition: &Definition) -> Result<BTreeMap<PeerIndex, Operator>, Error> {
     Ok((0..=u8::MAX).map(PeerIndex).zip(definition.nodes()?).collect())
 }
 

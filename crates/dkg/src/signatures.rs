@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bls::{
     GroupSignature, HashedMessage, Item, Outcome, PartialSignature, PublicKey, ShareIndex, Signature,
-    aggregate_partials, combine_batch, decode_beside, fast_aggregate_verify, sign_each,
+    aggregate_partials, combine_batch, decode_with_quorums, fast_aggregate_verify, sign_each,
 };
 use cluster::GroupKey;
 use eth::Root;
@@ -22,13 +22,14 @@ use crate::{Cause, Failure, Output, Plan, SignatureSet, SignedObject};
 pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,
     /// The signature sets that are already decoded, each in the validators' order.
-    read: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
+    decoded_sets: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
     /// The roots that we signed, hashed to the curve, in the validators' order. They are cached because hashing costs as much as signing.
     hashed: BTreeMap<SignedObject, Vec<HashedMessage>>,
 }
 
 impl Signatures {
-    /// Signs one root for each validator with our shares, and sends the signatures to all peers.
+    /// Signs one root for each validator with our shares, and sends the signatures to all peers. Does nothing if this node is leaving the
+    /// cluster.
     pub(crate) fn sign(
         &mut self,
         plan: &Plan,
@@ -40,12 +41,12 @@ impl Signatures {
         let (hashed, own_signatures) = hash_and_sign(keys, roots);
         let mut signatures = Vec::new();
         let mut own_partials = Vec::new();
-        for (keys, signature) in keys.iter().zip(own_signatures) {
-            signatures.push((keys.group_key(), signature.to_bytes()));
+        for (validator, signature) in keys.iter().zip(own_signatures) {
+            signatures.push((validator.group_key(), signature.to_bytes()));
             own_partials.push(PartialSignature::new(share, signature));
         }
         signatures.sort_unstable_by_key(|(key, _)| *key);
-        self.read.insert((object, plan.me()), own_partials);
+        self.decoded_sets.insert((object, plan.me()), own_partials);
         self.hashed.insert(object, hashed);
         let set = Arc::new(SignatureSet { object, signatures });
         out.extend(plan.others().map(|to| Output::Signatures { to, set: Arc::clone(&set) }));
@@ -60,12 +61,13 @@ impl Signatures {
         if sets.of(from).is_some() {
             return;
         }
+        let have_we_signed = self.hashed.contains_key(&object);
         // Ignore a decoding error here. `partials` reports all invalid sets together, once every set has arrived.
-        if self.hashed.contains_key(&object)
+        if have_we_signed
             && is_in_quorum(plan, from)
             && let Ok(decoded) = decode_set(plan, keys, (from, &set), None)
         {
-            self.read.insert((object, from), decoded);
+            self.decoded_sets.insert((object, from), decoded);
         }
         sets.insert_if_absent(from, Arc::new(set));
     }
@@ -89,15 +91,15 @@ impl Signatures {
         &self,
         plan: &Plan,
         keys: &[Keys],
-        signed: &[(SignedObject, Vec<Root>)],
+        objects: &[(SignedObject, Vec<Root>)],
         seed: [u8; 32],
     ) -> Result<Vec<Vec<GroupSignature>>, Failure> {
-        let mut partials = Vec::new();
-        for (object, _) in signed {
-            partials.push(self.partials(plan, *object, keys)?);
+        let mut partials_by_object = Vec::new();
+        for (object, _) in objects {
+            partials_by_object.push(self.partials(plan, *object, keys)?);
         }
-        let mut items = Vec::with_capacity(signed.len() * keys.len());
-        for ((object, roots), partials) in signed.iter().zip(&partials) {
+        let mut items = Vec::with_capacity(objects.len() * keys.len());
+        for ((object, roots), partials) in objects.iter().zip(&partials_by_object) {
             let hashed = self.hashed.get(object).map_or(&[][..], Vec::as_slice);
             items.extend((0..keys.len()).map(|position| Item {
                 key: &keys[position].group,
@@ -107,13 +109,15 @@ impl Signatures {
                 partials: &partials[position],
             }));
         }
-        let mut outcomes = combine_batch(plan.threshold(), &items, seed).into_iter();
+        let mut all_outcomes = combine_batch(plan.threshold(), &items, seed).into_iter();
         let mut combined = Vec::new();
-        for (object, _) in signed {
-            let outcomes: Vec<Outcome> = outcomes.by_ref().take(keys.len()).collect();
+        for (object, _) in objects {
+            let outcomes: Vec<Outcome> = all_outcomes.by_ref().take(keys.len()).collect();
             let wrong_shares = outcomes.iter().flat_map(|outcome| &outcome.culprits).copied();
             let culprits = holders(plan, wrong_shares);
             let signatures = outcomes.into_iter().map(|outcome| outcome.signature).collect::<Result<_, _>>();
+            // Every operator must prove that it has its shares. So an invalid partial signature is a failure, even if the other signatures
+            // are enough.
             match signatures {
                 Ok(signatures) if culprits.is_empty() => combined.push(signatures),
                 _ => return Err(Failure { culprits, cause: Cause::Signatures(*object) }),
@@ -130,7 +134,8 @@ impl Signatures {
         (keys, root): (&[Keys], &Root),
     ) -> Result<Signature, Failure> {
         let partials = self.partials(plan, object, keys)?;
-        let shares: Vec<PublicKey> = keys.iter().flat_map(|keys| &keys.shares).map(|share| share.0).collect();
+        let shares: Vec<PublicKey> =
+            keys.iter().flat_map(|validator| &validator.shares).map(|share| share.0).collect();
         if let Ok(sum) = aggregate_partials(&partials.concat())
             && fast_aggregate_verify(root.as_bytes(), &shares, &sum)
         {
@@ -138,9 +143,9 @@ impl Signatures {
         }
         // The aggregate is invalid, so verify each partial signature to find the culprits.
         let mut wrong_shares = Vec::new();
-        for (keys, partials) in keys.iter().zip(&partials) {
-            for partial in partials {
-                let share_key = &keys.shares[usize::from(partial.share().number()) - 1];
+        for (validator, its_partials) in keys.iter().zip(&partials) {
+            for partial in its_partials {
+                let share_key = &validator.shares[usize::from(partial.share().number()) - 1];
                 if !partial.verify(root.as_bytes(), share_key) {
                     wrong_shares.push(partial.share());
                 }
@@ -157,26 +162,27 @@ impl Signatures {
         keys: &[Keys],
     ) -> Result<Vec<Vec<PartialSignature>>, Failure> {
         let sets = self.sets.get(&object).into_iter().flat_map(PerOperator::iter);
+        // The quorum is a fixed set of a threshold of operators, whose signatures are decoded first.
         let (quorum, others): (Vec<_>, Vec<_>) = sets.partition(|(from, _)| is_in_quorum(plan, *from));
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
         for (from, set) in quorum {
-            let decoded = match self.read.get(&(object, from)) {
+            let result = match self.decoded_sets.get(&(object, from)) {
                 Some(known) => Ok(Cow::Borrowed(known)),
                 None => decode_set(plan, keys, (from, set), None).map(Cow::Owned),
             };
-            match decoded {
+            match result {
                 Ok(decoded) => append(&mut partials, &decoded),
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
         // The quorum's signatures make it faster to decode those of the remaining operators.
-        let others: Vec<_> = others
+        let other_results: Vec<_> = others
             .into_iter()
             .map(|(from, set)| decode_set(plan, keys, (from, set), Some(&partials)))
             .collect();
-        for decoded in others {
-            match decoded {
+        for result in other_results {
+            match result {
                 Ok(decoded) => append(&mut partials, &decoded),
                 Err(failure) => culprits.extend(failure.culprits),
             }
@@ -199,10 +205,12 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 
 /// Whether the operator is in *our quorum*, which is a threshold of operators with consecutive share numbers that includes this node.
 ///
-/// From consecutive shares, the signatures of the other shares can be extrapolated without a division.
+/// The quorum's signatures predict the other operators' signatures, which is faster than decoding those signatures. With consecutive share
+/// numbers, the prediction needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
+    // The range ends at our own share number. If too few shares come before ours, the range is 1 to the threshold instead.
     let last = own_share.number().max(plan.threshold());
     let first = last - plan.threshold() + 1;
     (first..=last).contains(&their_share.number())
@@ -249,7 +257,7 @@ fn decode_set(
     }
     let signatures: Vec<&[u8; 96]> = by_position.into_values().collect();
     let partials = match quorum {
-        Some(quorum) => decode_beside(share, &signatures, quorum),
+        Some(quorum) => decode_with_quorums(share, &signatures, quorum),
         None => signatures.iter().map(|signature| PartialSignature::from_bytes(share, signature)).collect(),
     };
     partials.into_iter().collect::<Result<_, _>>().map_err(|_| refused())

@@ -3,13 +3,15 @@
 //!
 //! ```text
 //!   phalanx run ── Keeper ◄── link: requests ──── the node: libp2p, HTTP, the engine, the identity key
-//!                  files  ◄── confinement::serve ──┘   in a confined child process, or in this one while it has to be open
+//!                  files  ◄── confinement::serve ──┘
 //! ```
+//!
+//! The node normally runs in a confined child process. If the node cannot be confined, it runs in the keeper's own process.
 //!
 //! The keeper trusts only its own clock, and the files that a confined node cannot write. The keeper does not trust signatures of identity
 //! keys, because an intruder in a node has that node's identity key.
 //!
-//! **Never here:** a connection to a peer or a beacon node.
+//! The keeper never connects to a peer or a beacon node.
 
 pub(crate) mod child;
 mod files;
@@ -41,7 +43,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::keystores::Keystores;
 use self::link::Link;
-use self::request::{Answer, Decryption, Ended, Request};
+use self::request::{Answer, Decryption, Ended, PreloadedFiles, Request};
 use self::startup_checks::StartupChecks;
 use crate::error::Failure;
 use crate::{Config, Error};
@@ -55,13 +57,14 @@ pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// Cancelled once the node has read its files and bound its ports, if no other process is using the ledger.
+    /// Signals that the node has read its files and bound its ports. Cancelling the token gives the signal, and means success. There is no
+    /// signal while another process uses the ledger.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
     member: OnceLock<Member>,
-    /// The lock and the keystores, held from the `Prepare` request until the `Open` request.
-    ready: Mutex<Option<(Arc<Lock>, Option<Keystores>)>>,
+    /// The cluster lock and the keystores. The `Prepare` request stores them here, and the `Open` request takes them out.
+    awaiting_open: Mutex<Option<(Arc<Lock>, Option<Keystores>)>>,
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
@@ -73,7 +76,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// A weak reference, because a large lock takes megabytes. The keeper of a confined node rereads the lock when a request needs it.
+    /// The cluster lock. The reference is weak, because a cluster lock can take megabytes. The keeper of a confined node rereads the file
+    /// when a request needs it.
     lock: Weak<Lock>,
 }
 
@@ -85,7 +89,7 @@ impl Keeper {
             prepared: CancellationToken::new(),
             ended: OnceLock::new(),
             member: OnceLock::new(),
-            ready: Mutex::default(),
+            awaiting_open: Mutex::default(),
             opened: OnceLock::new(),
             control_server: Mutex::default(),
             decryption: watch::Sender::default(),
@@ -96,7 +100,7 @@ impl Keeper {
     /// Returns a link to this keeper for a node that runs in the same process.
     pub(crate) fn link(self: &Arc<Self>) -> Link {
         let keeper = Arc::clone(self);
-        Link::to(move |request| {
+        Link::new(move |request| {
             let keeper = Arc::clone(&keeper);
             async move { keeper.answer(request).await.map_err(|error| Failure::of(&error)) }.boxed()
         })
@@ -106,22 +110,19 @@ impl Keeper {
     async fn answer(&self, request: Request) -> Result<Answer, Error> {
         let done = |result: Result<(), Error>| result.map(|()| Answer::Done);
         match request {
-            Request::Custody(request) => {
+            Request::Custody(custody_request) => {
                 let (custody, _) = self.opened()?;
-                Ok(Answer::Custody(custody.answer(request).await))
+                Ok(Answer::Custody(custody.answer(custody_request).await))
             }
-            Request::Prepare(known) => done(block_in_place(|| self.prepare(known.0))),
+            Request::Prepare(PreloadedFiles(preloaded)) => done(block_in_place(|| self.prepare(preloaded))),
             Request::Prepared => {
-                if self.opened.get().is_some() || !custody::SqliteStore::is_in_use(self.config.data.ledger())
-                {
-                    self.prepared.cancel();
-                }
+                self.signal_prepared();
                 Ok(Answer::Done)
             }
             Request::DecryptAhead => {
                 block_in_place(|| {
-                    if let Some((_, Some(keystores))) = &*self.ready.lock() {
-                        keystores.open_ahead();
+                    if let Some((_, Some(keystores))) = &*self.awaiting_open.lock() {
+                        keystores.decrypt_ahead();
                     }
                 });
                 Ok(Answer::Done)
@@ -129,13 +130,9 @@ impl Keeper {
             Request::Open { chain, has_new_shares, is_unused } => {
                 self.open(&chain, has_new_shares, is_unused).await.map(Answer::StartupChecks)
             }
-            Request::Shares(known) => {
-                let mut decryption = self.decryption.subscribe();
-                let (custody, _) = self.opened()?;
-                let latest = decryption.wait_for(|latest| Some(*latest) != known).await.map(|latest| *latest);
-                Ok(Answer::Shares(latest.unwrap_or_default(), custody.validators()))
-            }
+            Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
             Request::StoreChain(chain) => {
+                // Refuse the request until the ledger is open.
                 self.opened()?;
                 done(block_in_place(|| {
                     let chain_file = ChainFile::of(&self.config.data);
@@ -177,6 +174,26 @@ impl Keeper {
         }
     }
 
+    /// Signals that the node is prepared, unless another process uses the ledger.
+    fn signal_prepared(&self) {
+        let is_ledger_ours = self.opened.get().is_some();
+        let is_used_by_other = !is_ledger_ours && custody::SqliteStore::is_in_use(self.config.data.ledger());
+        if is_used_by_other {
+            return;
+        }
+        // Cancelling the token wakes the tasks that wait for the signal.
+        self.prepared.cancel();
+    }
+
+    /// Waits until the progress of decryption differs from `last_seen`. Returns that progress, and the validators whose shares can sign.
+    async fn await_decryption_progress(&self, last_seen: Option<Decryption>) -> Result<Answer, Error> {
+        let mut decryption = self.decryption.subscribe();
+        let (custody, _) = self.opened()?;
+        let changed =
+            decryption.wait_for(|progress| Some(*progress) != last_seen).await.map(|progress| *progress);
+        Ok(Answer::Shares(changed.unwrap_or_default(), custody.validators()))
+    }
+
     /// Closes the ledger permanently, so that the operator can move its file as soon as the node has stopped.
     pub(crate) async fn close(&self) {
         drop(self.control_server.lock().take());
@@ -185,17 +202,18 @@ impl Keeper {
         }
     }
 
-    /// Loads the cluster lock and the identity key unless they are `known`, and reads the keystores. Works only once.
-    fn prepare(&self, known: Option<(Arc<Lock>, NodeKey)>) -> Result<(), Error> {
+    /// Loads the cluster lock and the identity key, unless the node passes them as `preloaded`. Then reads the keystores. Fails on a second
+    /// call.
+    fn prepare(&self, preloaded: Option<(Arc<Lock>, NodeKey)>) -> Result<(), Error> {
         let Config { data, private_key_file, .. } = &self.config;
-        let (lock, key) = match known {
-            Some(known) => known,
+        let (lock, key) = match preloaded {
+            Some(lock_and_key) => lock_and_key,
             None => {
                 let lock = Arc::new(cluster_files::load_lock(data.lock())?);
                 (lock, cluster_files::load_key(private_key_file)?)
             }
         };
-        let shares = own_shares(&lock, &key)?;
+        let public_shares = own_public_shares(&lock, &key)?;
         let member = Member {
             key,
             lock_hash: lock.lock_hash,
@@ -203,33 +221,41 @@ impl Keeper {
             lock: Arc::downgrade(&lock),
         };
         self.member.set(member).map_err(|_| refused("the node is prepared already"))?;
-        let keystores = read_files(&self.config, &shares, false)?;
-        *self.ready.lock() = Some((lock, keystores));
+        let is_trial = false;
+        let keystores = read_files(&self.config, &public_shares, is_trial)?;
+        *self.awaiting_open.lock() = Some((lock, keystores));
         Ok(())
     }
 
-    /// Opens the ledger, and begins to decrypt the keystores.
-    async fn open(&self, chain: &str, has_new_shares: bool, is_unused: bool) -> Result<StartupChecks, Error> {
+    /// Opens the ledger, and begins to decrypt the keystores. `are_shares_unused` means that no process can have signed with the key shares
+    /// yet.
+    async fn open(
+        &self,
+        chain_json: &str,
+        has_new_shares: bool,
+        are_shares_unused: bool,
+    ) -> Result<StartupChecks, Error> {
         let member = self.member()?;
         let data = &self.config.data;
-        let chain = self.check_chain(chain)?;
+        let chain = self.check_chain(chain_json)?;
         let (lock, keystores) =
-            self.ready.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
+            self.awaiting_open.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
         let spec = Arc::new(chain.spec.clone());
         let clock = EpochClock::of(&chain.spec);
-        let startup_checks = StartupChecks::take(&self.config, &spec, has_new_shares, is_unused)?;
+        let startup_checks = StartupChecks::select(&self.config, &spec, has_new_shares, are_shares_unused)?;
         let owner = ledger_setup::owner(&lock, spec.genesis.genesis_validators_root);
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
         // The ledger may be an old copy that lacks the last epoch of the key shares. Record that epoch before any permit is requested, so
         // that old and new shares never sign in the same epoch.
-        let ends = store::ends::read(data, &lock, &member.key)?;
-        if let Some(last) = ends.last_epoch() {
+        let expiry_proofs = store::ends::read(data, &lock, &member.key)?;
+        if let Some(last) = expiry_proofs.last_epoch() {
             custody.expire(last).await;
         }
-        // A failure is ignored: only a downgraded release reads these notes, and the next start writes them again.
-        let _ = store::ends::note_void_for_older_releases(data, &ends);
+        // Mark the void changes in the format of older releases too, so that they stay void after a downgrade. Ignore a failure, because
+        // the next start tries again.
+        let _ = store::ends::note_void_for_older_releases(data, &expiry_proofs);
         ChainFile::of(data).write_at_start(&chain)?;
         // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
         let server =
@@ -250,12 +276,12 @@ impl Keeper {
 
     /// Decrypts the keystores on a new thread, which publishes its progress in `self.decryption`.
     fn decrypt_in_background(&self, keystores: Keystores) {
-        let progress = self.decryption.clone();
+        let sender = self.decryption.clone();
         let decrypt = move || {
-            let on_usable = || progress.send_modify(|progress| progress.uses += 1);
-            let on_report = || progress.send_modify(|progress| progress.reports += 1);
-            let are_open = keystores.decrypt(on_usable, on_report);
-            progress.send_modify(|progress| progress.are_open = Some(are_open));
+            let on_usable = || sender.send_modify(|progress| progress.uses += 1);
+            let on_report = || sender.send_modify(|progress| progress.reports += 1);
+            let has_any_share = keystores.decrypt(on_usable, on_report);
+            sender.send_modify(|progress| progress.are_open = Some(has_any_share));
         };
         std::thread::Builder::new()
             .name("keystores".to_owned())
@@ -266,16 +292,18 @@ impl Keeper {
     /// Parses the chain configuration that the node sends, and checks it against the built-in or stored constants.
     ///
     /// These constants determine the ledger's current epoch, so an intruder must not be able to change them.
-    fn check_chain(&self, chain: &str) -> Result<KnownChain, Error> {
+    fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
-        let chain = chain_file::parse(chain.as_bytes(), network).map_err(refused)?;
+        let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
         // Also compare with the open ledger's clock, because the stored chain file may have been deleted while the node runs.
-        if self.opened.get().is_some_and(|(_, clock)| *clock != EpochClock::of(&chain.spec)) {
+        if let Some((_custody, ledger_clock)) = self.opened.get()
+            && *ledger_clock != EpochClock::of(&chain.spec)
+        {
             return Err(refused("the chain has another clock than the ledger"));
         }
-        let known = ChainFile::of(&self.config.data).known(network)?;
-        if let Some(known) = known {
-            known.admit(&chain.spec).map_err(refused)?;
+        if let Some(trusted_chain) = ChainFile::of(&self.config.data).known(network)? {
+            // This call fails if the node's constants contradict the trusted constants.
+            trusted_chain.admit(&chain.spec).map_err(refused)?;
         }
         Ok(chain)
     }
@@ -285,26 +313,27 @@ impl Keeper {
         let member = self.member()?;
         let data = &self.config.data;
         let keys = recovery::read_keys(data);
-        let known = keys.recipients(member.lock_hash, true);
+        // Assume that a parcel exists already, which allows the keys of all backups.
+        let has_parcel = true;
+        let allowed = keys.recipients(member.lock_hash, has_parcel);
         // Encrypt only to the recovery keys of this node's backups. Otherwise an intruder could name its own key and get the shares.
-        let are_all_known = recipients.iter().all(|recipient| known.contains(&recipient.as_str()));
-        if recipients.len() > known.len() || !are_all_known {
+        let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
+        // A longer list can only repeat keys, which would waste the keeper's time.
+        let has_too_many_keys = recipients.len() > allowed.len();
+        if has_foreign_key || has_too_many_keys {
             return Err(refused("a parcel is sealed only for this node's backups"));
         }
         let lock = self.lock()?;
-        let parcel = parcel::seal(
-            &self.config,
-            &member.key,
-            (&lock, recovery::generation(data, &lock)),
-            false,
-            recipients,
-        )?;
+        let generation = recovery::generation(data, &lock);
+        let is_next_lock = false;
+        let parcel = parcel::seal(&self.config, &member.key, (&lock, generation), is_next_lock, recipients)?;
         Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
     }
 
     /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
     ///
-    /// The node also waits for its peers before it asks for the deletion, but the keeper cannot verify what the peers said.
+    /// The node also waits for its peers before it asks for the deletion. The keeper cannot verify what the peers said, so it relies only
+    /// on the two conditions above.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -314,7 +343,8 @@ impl Keeper {
         let is_old = |shares: &FormerShares| {
             shares.last_epoch.is_some_and(|last| last.0.saturating_add(KEPT_EPOCHS) < now.0)
         };
-        if !backups::has_shares(data, lock_hash) || !former_shares.iter().all(is_old) {
+        let may_delete = backups::has_shares(data, lock_hash) && former_shares.iter().all(is_old);
+        if !may_delete {
             return Err(refused(
                 "former key shares stay until they are old, and the present ones are in a backup",
             ));
@@ -345,29 +375,36 @@ impl Keeper {
     }
 }
 
-/// Checks that the ledger exists or may be created, and reads the keystores. With `is_trial`, nothing is written to disk.
+/// Checks that the ledger exists or may be created, and reads the keystores.
+///
+/// At the first start in a Charon node's directory, this function also records on disk that a new ledger may be created. A trial start
+/// (`is_trial`) writes nothing.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
-    if !begins_after_charon(config)? {
-        ledger_setup::require(&config.data)?;
-    } else if !is_trial {
-        ledger_setup::declare_after_charon(&config.data)?;
+    if begins_after_charon(config)? {
+        // A trial start makes no record, so the check of the ledger would fail. Skip both steps.
+        if !is_trial {
+            ledger_setup::declare_after_charon(&config.data)?;
+            ledger_setup::require(&config.data)?;
+        }
+    } else {
         ledger_setup::require(&config.data)?;
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);
     config.validator_keys_dir.as_deref().map(read).transpose()
 }
 
-/// Whether this start begins a ledger in the directory of a Charon node.
+/// Whether this is Phalanx's first start in the directory of a Charon node. That is the case if the settings say so, and the directory has
+/// no trace of an earlier Phalanx run.
 pub(crate) fn begins_after_charon(config: &Config) -> Result<bool, Error> {
     Ok(config.is_after_charon && ledger_setup::trace_of_phalanx(&config.data)?.is_none())
 }
 
 /// Returns each validator's public key, with this node's public share of that key.
-fn own_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareKey)>, Error> {
+fn own_public_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareKey)>, Error> {
     let share_index = lock.share_index(&key.public_key()).map_err(refused)?;
     let position = usize::from(share_index.number()) - 1;
     Ok(lock

@@ -13,7 +13,7 @@ use crate::error::Failure;
 use crate::keeper::Keeper;
 use crate::keeper::child::{self, Program};
 use crate::keeper::link::Link;
-use crate::keeper::openness::{Open, note_confinement};
+use crate::keeper::openness::{UnconfinedReason, note_confinement};
 use crate::keeper::request::{Answer, Ended, Request};
 use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
@@ -61,9 +61,11 @@ async fn beside(
     program: Program,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    if let Some(open) = Open::of(&config)? {
+    if let Some(open) = UnconfinedReason::of(&config)? {
         match open {
-            Open::System(_) | Open::Pipe => tracing::warn!(topic = "keeper", "{open}"),
+            UnconfinedReason::System(_) | UnconfinedReason::Pipe => {
+                tracing::warn!(topic = "keeper", "{open}")
+            }
             _ => tracing::info!(topic = "keeper", "{open}"),
         }
         return start_and_run(config, keeper.link(), Some(open), stop).await;
@@ -133,7 +135,7 @@ async fn report(keeper: Link, counters: telemetry::logging::Counters) {
 }
 
 fn log_refused_calls() {
-    for number in confinement::refused_calls() {
+    for number in confinement::take_refused_calls() {
         tracing::warn!(
             topic = "keeper",
             number,

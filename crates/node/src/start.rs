@@ -33,8 +33,8 @@ use crate::chain_watch::{BeaconNodes, NoChain};
 use crate::changes::addresses;
 use crate::changes::switch::{self, FirstStart};
 use crate::keeper::link::Link;
-use crate::keeper::openness::Open;
-use crate::keeper::request::{Known, Request};
+use crate::keeper::openness::UnconfinedReason;
+use crate::keeper::request::{PreloadedFiles, Request};
 use crate::process::{OpenFiles, listen};
 use crate::restart::{RestartReason, RestartRequest};
 use crate::{Config, Error, graffiti, keymanager};
@@ -49,7 +49,7 @@ const BEACON_REMINDER: Duration = Duration::from_secs(60);
 pub(crate) async fn start_and_run(
     config: Config,
     keeper: Link,
-    open: Option<Open>,
+    open: Option<UnconfinedReason>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
     // Cancelled by parts of the node that have to end it, and when the start fails. `stop` does that at once only until the node runs.
@@ -64,7 +64,7 @@ pub(crate) async fn start_and_run(
     let _ends_all_parts = shutdown.clone().drop_guard();
     let membership = Membership::load(&config.membership())?;
     keeper
-        .tell(Request::Prepare(Known(Some((Arc::clone(&membership.lock), membership.key.clone())))))
+        .tell(Request::Prepare(PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())))))
         .await?;
     let mut setup = Setup::prepare(&config, membership, false, &shutdown).await?;
     // Not earlier: a second process, which finds the ports in use, must not remove the mapping of the node that runs.
@@ -195,7 +195,7 @@ impl Setup {
             peers::configured((0..).map(PeerIndex).zip(&operators), &addresses::of(config, &operators))?;
         match peers::name(&mut peers, &config.peer_names) {
             // The node has changed the operators itself, and must not stop for names.
-            Err(error) if addresses::have_changed(config) => {
+            Err(error) if addresses::have_operators_changed(config) => {
                 tracing::warn!(topic = "p2p", %error, "a setting is not used")
             }
             named => named?,

@@ -22,7 +22,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
 
 /// For a part that never asks its keeper.
 pub(crate) fn no_keeper() -> crate::keeper::link::Link {
-    crate::keeper::link::Link::to(|_| panic!("the keeper is asked"))
+    crate::keeper::link::Link::new(|_| panic!("the keeper is asked"))
 }
 
 /// A ledger in memory that knows these validators.

@@ -8,7 +8,7 @@ use bls::{
     Signature,
 };
 use cluster::{GroupKey, Lock, ShareKey};
-use custody::Made;
+use custody::OwnSignature;
 use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
@@ -124,7 +124,7 @@ impl KeyTable {
     /// hashes its message again.
     pub fn take_own(
         &self,
-        Made { key, bytes, signature, message }: Made,
+        OwnSignature { key, bytes, signature, message }: OwnSignature,
         share: ShareIndex,
     ) -> SignatureBytes {
         self.trust([(key, share, message.0, bytes)]);

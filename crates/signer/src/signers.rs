@@ -78,7 +78,9 @@ impl Signers {
         let mut open: Vec<usize> = (0..results.len()).collect();
         let mut pause = FIRST_PAUSE;
         loop {
-            for (place, result) in open.iter().zip(self.sign_once(order.part(&open, order.until())).await) {
+            for (place, result) in
+                open.iter().zip(self.sign_once(order.copy_subset(&open, order.until())).await)
+            {
                 results[*place] = result;
             }
             open.retain(|place| results[*place].as_ref().is_err_and(may_pass));
@@ -129,7 +131,7 @@ impl Signers {
             let left = order.until().saturating_duration_since(now);
             let has_all_time = turns.is_empty() || left < PATIENCE / 10;
             let until = if has_all_time { order.until() } else { now + patience.min(left / 2) };
-            for (place, result) in open.iter().zip(signer.sign(order.part(&open, until)).await) {
+            for (place, result) in open.iter().zip(signer.sign(order.copy_subset(&open, until)).await) {
                 results[*place] = result;
             }
             let asked = open.len();

@@ -35,7 +35,7 @@ pub struct WriteOptions<'a> {
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
 }
 
-/// Writes `node0`, `node1`, … into a directory that must not exist, or be empty.
+/// Writes `node0`, `node1`, … into a directory that must be missing or empty.
 ///
 /// # Errors
 /// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); the files
@@ -101,23 +101,25 @@ pub fn write_tree<'a>(
 ) -> Result<(), Error> {
     publish(directory, Leftover::Refuse, |draft| {
         make_private(draft)?;
-        let mut directories = std::collections::BTreeSet::from([draft.to_owned()]);
+        let mut created = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
+            // Create the file's parents, from the innermost up to the first that exists. The draft itself exists already.
             for parent in path.ancestors().skip(1) {
-                let is_new = directories.insert(parent.to_path_buf());
-                if !is_new {
+                if created.contains(parent) {
                     break;
                 }
                 make_private(parent)?;
+                created.insert(parent.to_path_buf());
             }
             write_file(&path, bytes, 0o600)?;
         }
         finish(draft)?;
-        for directory in &directories {
-            sync_directory(directory)?;
+        for created_directory in &created {
+            sync_directory(created_directory)?;
         }
-        Ok(true)
+        let is_complete = true;
+        Ok(is_complete)
     })
 }
 
@@ -217,12 +219,13 @@ pub fn is_empty_history(history: &Interchange) -> bool {
     history.metadata.genesis_validators_root.is_zero() && history.data.is_empty()
 }
 
-/// Writes these files, and keystores of these keys, into a directory that must not exist, or be empty. The result is
-/// complete or absent, and only this user can read it. Setting `is_stopped` stops the writing.
+/// Writes these files, and a keystore for each key, into a directory that must be missing or empty. The directory appears completely or not
+/// at all, and only this user can read it. Setting `is_stopped` stops the writing.
 ///
 /// # Errors
-/// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); the files
-/// cannot be written; or it was stopped ([`Error::Stopped`]).
+/// - The directory is not empty, or it or a file cannot be written.
+/// - [`Error::Leftover`]: a killed run has left its temporary directory.
+/// - [`Error::Stopped`]: `is_stopped` was set.
 pub fn write_new(
     directory: &Path,
     files: &[Artefact],
@@ -236,7 +239,7 @@ pub fn write_new(
             write_file(&draft.join(path), bytes, *mode)?;
         }
         let is_complete =
-            custody::write_directory_unless(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
+            custody::write_directory_unless_stopped(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
         sync_directory(draft)?;
         Ok(is_complete)
     })
@@ -260,20 +263,25 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     // name to get the new content.
     let is_of_directorys_owner =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
-    let replaced = path.symlink_metadata().ok().filter(is_of_directorys_owner);
-    let renamed = match write_owned_like(&draft, bytes, mode, replaced.as_ref()) {
+    let owner_to_keep = path.symlink_metadata().ok().filter(is_of_directorys_owner);
+    let write_and_rename = match write_owned_like(&draft, bytes, mode, owner_to_keep.as_ref()) {
+        Ok(()) => fs::rename(&draft, path),
         Err(Error::Write { cause, .. }) => Err(cause),
         Err(error) => return Err(error),
-        Ok(()) => fs::rename(&draft, path),
     };
-    let Err(cause) = renamed else { return sync_directory(&parent) };
+    let cause = match write_and_rename {
+        Ok(()) => return sync_directory(&parent),
+        Err(cause) => cause,
+    };
+    // The draft could not be written or renamed, so the file may have to be overwritten in place.
     let written = overwrite_instead(path, bytes, cause);
     // The draft is removed only now, so that a crash while overwriting does not lose the content.
     let _ = fs::remove_file(&draft);
     written
 }
 
-/// Returns the name of the file that a temporary file of [`replace_file`] will replace, or `None` if `draft` is no such file's name.
+/// Maps the name of a temporary file of [`replace_file`] to the name of its target: `.NAME.draft-PID` gives `NAME`. Returns `None` for any
+/// other name.
 pub fn drafted(draft: &str) -> Option<&str> {
     let (name, process) = draft.strip_prefix('.')?.rsplit_once(".draft-")?;
     let is_process_id = process.bytes().all(|byte| byte.is_ascii_digit());

@@ -35,7 +35,8 @@ pub use markers::{
     declare_after_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
 };
 
-/// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
+/// Checks that the node has a ledger, or a readable signing history from which to create a ledger. The ledger is not opened, and no file is
+/// written.
 ///
 /// # Errors
 /// [`Error::NoLedger`] if both are missing. An unreadable declaration is an error even if there is a ledger.
@@ -72,45 +73,51 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
     open_declared(data, owner).map(|(ledger, _)| ledger)
 }
 
-/// Checks that [`open_ledger`] would succeed, without opening the ledger, so its node may be running. `network` is the chain's genesis
-/// validators root. If it is `None`, the root in the files is assumed to be right.
+/// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
+///
+/// `network` is the chain's genesis validators root. If it is `None`, the root in the files is assumed to be right.
 ///
 /// # Errors
 /// The errors of [`open_ledger`], except that the ledger may be in use by another process.
 pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
     require(data)?;
-    let contents = if exists(path)? { Some(SqliteStore::examine(path, None)?) } else { None };
+    let ledger_exists = exists(path)?;
+    let contents = if ledger_exists { Some(SqliteStore::examine(path, None)?) } else { None };
     let network_in_files = match &contents {
-        Some(contents) => Some(contents.genesis_validators_root),
+        Some(stored) => Some(stored.genesis_validators_root),
         None => declared(data)?.map(|(_, history)| history.metadata.genesis_validators_root),
     };
-    let owner = owner(lock, network.or(network_in_files).unwrap_or_default());
+    let expected_owner = owner(lock, network.or(network_in_files).unwrap_or_default());
     let unknown = match contents {
-        Some(contents) => {
-            let known = contents.validators.iter().map(|(key, _)| key).collect();
-            unknown_among(&owner, known, contents.genesis_validators_root)
+        Some(stored) => {
+            let known = stored.validators.iter().map(|(key, _)| key).collect();
+            unknown_among(&expected_owner, known, stored.genesis_validators_root)
         }
-        None => owner.validators.clone(),
+        None => expected_owner.validators.clone(),
     };
-    require_declared(path, &unknown, declaration::read_all(data, &owner)?)?;
-    if exists(path)? {
-        SqliteStore::examine(path, Some(&owner))?;
+    require_declared(path, &unknown, declaration::read_all(data, &expected_owner)?)?;
+    if ledger_exists {
+        // This second look also checks that the ledger belongs to this cluster and network.
+        SqliteStore::examine(path, Some(&expected_owner))?;
     } else {
-        SqliteStore::require_room(path)?;
+        SqliteStore::require_no_ledger_files(path)?;
     }
     require_writable(path)
 }
 
-/// Checks that this user can write the ledger's directory, and those of the ledger's files that exist.
-fn require_writable(path: &Path) -> Result<(), Error> {
-    let file = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let directory = Path::new(".").join(file.with_file_name(""));
-    let files = ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&file, suffix));
-    files.into_iter().filter(|file| file.exists()).chain([directory]).try_for_each(|path| {
-        let written = rustix::fs::access(&path, rustix::fs::Access::WRITE_OK);
-        written.map_err(|cause| Error::Write { path, cause: cause.into() })
-    })
+/// Checks that this user has write access to the ledger's directory, and to each file of the ledger that exists.
+fn require_writable(ledger: &Path) -> Result<(), Error> {
+    let real_path = ledger.canonicalize().unwrap_or_else(|_| ledger.to_owned());
+    let directory = Path::new(".").join(real_path.with_file_name(""));
+    let files =
+        ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&real_path, suffix));
+    let existing_files = files.into_iter().filter(|file| file.exists());
+    for path in existing_files.chain([directory]) {
+        let access = rustix::fs::access(&path, rustix::fs::Access::WRITE_OK);
+        access.map_err(|cause| Error::Write { path, cause: cause.into() })?;
+    }
+    Ok(())
 }
 
 /// Returns the identity that a ledger must have for this lock: the chain, the lock's hash and the validators.
@@ -124,15 +131,16 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 pub struct ImportOutcome {
     /// The ledger's report.
     pub imported: Imported,
-    /// The validators that still have no history. The imported history remains a declaration until their histories are declared too.
+    /// The cluster's validators whose history is still unknown. While there are any, new validators are not added to the ledger. Their
+    /// imported history waits in a file until a later import supplies the rest.
     pub missing: Vec<GroupKey>,
 }
 
 /// Imports a signing history whose keys are the validators' public keys, and creates the ledger if it is missing.
 ///
-/// The history of validators that are new to the ledger is first written as a declaration. So a crash cannot leave a ledger that has these
-/// validators but lacks their history. If other validators still have no history, it remains a declaration until a later import supplies
-/// theirs.
+/// The history of validators that are new to the ledger is first written to a file, the *declaration*. So a crash cannot leave a ledger
+/// that has these validators but lacks their history. The declaration enters the ledger only once every validator of the cluster has a
+/// history.
 ///
 /// # Errors
 /// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
@@ -143,13 +151,13 @@ pub fn import(
     strategy: Strategy,
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
-    let mut checked = check_import(owner, history).map_err(|error| rules_error(path, error))?;
+    let mut trial_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
     let ledger_exists = exists(path)?;
     let unknown = unknown_validators(path, owner)?;
     // Earlier declarations are kept, because this history may be about other validators.
-    let mut declared = declaration::read_all(data, owner)?;
-    declared.retain(|declared| declared.obstacle.is_none());
-    if unknown.is_empty() && declared.is_empty() {
+    let mut earlier_declarations = declaration::read_all(data, owner)?;
+    earlier_declarations.retain(Declaration::can_be_marked_imported);
+    if unknown.is_empty() && earlier_declarations.is_empty() {
         let imported = with_ledger_path(path, open(path, owner)?.import(history, strategy))?;
         return Ok(ImportOutcome { imported, missing: Vec::new() });
     }
@@ -160,12 +168,12 @@ pub fn import(
         }
     };
     if ledger_exists {
-        // Only validators that the ledger lacks are declared. A declaration may stay for long, and if the ledger were then lost, it would
-        // give the other validators an outdated history.
-        let unknown: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
-        to_declare.data.retain(|validator| unknown.contains(&validator.pubkey));
+        // Only validators that the ledger lacks are declared. A declaration may stay for a long time. If the ledger were lost
+        // meanwhile, a new ledger would take the declaration's outdated history of the other validators for complete.
+        let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
+        to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
-    let all = [to_declare].into_iter().chain(declared.into_iter().map(|declared| declared.history));
+    let all = [to_declare].into_iter().chain(earlier_declarations.into_iter().map(|earlier| earlier.history));
     let merged = Interchange::join(all).map_err(|error| rules_error(path, error))?;
     let listed_keys = merged.keys();
     let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
@@ -173,27 +181,28 @@ pub fn import(
         declaration::write(data, &merged)?;
     }
     if !missing.is_empty() {
+        // The declaration has to wait. But the validators that the ledger already knows get their history now.
         if ledger_exists {
             let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
             let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
-            checked.conflicts.retain(|conflict| !conflicts.contains(conflict));
-            checked.conflicts.extend(conflicts);
+            trial_report.conflicts.retain(|conflict| !conflicts.contains(conflict));
+            trial_report.conflicts.extend(conflicts);
         }
-        return Ok(ImportOutcome { imported: checked, missing });
+        return Ok(ImportOutcome { imported: trial_report, missing });
     }
     // Once the ledger exists, the node no longer treats its start as the first. So the doppelganger check is requested now.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    let (mut ledger, declared) = open_declared(data, owner)?;
+    let (mut ledger, declaration_report) = open_declared(data, owner)?;
     let mut imported = with_ledger_path(path, ledger.import(history, strategy))?;
     // The history was already imported from the declaration, so its conflicts were reported by that first import.
-    imported.conflicts.extend(declared.conflicts);
+    imported.conflicts.extend(declaration_report.conflicts);
     Ok(ImportOutcome { imported, missing })
 }
 
-/// Returns the declared histories that are not imported yet, merged, with the path of one of their files. A declaration that no validator
-/// has ever signed is returned alone. Declarations that cannot be marked as imported are ignored.
+/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
+/// merged into one history.
 ///
 /// # Errors
 /// A declaration cannot be read, or two are of different networks.
@@ -201,10 +210,12 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        if declaration::can_be_marked(&file).is_ok() {
+        // A file that cannot be marked as imported would be used again for every new ledger, so it does not count.
+        if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
     }
+    // An empty history declares that the validators have never signed anything. Such a history is returned by itself.
     if let Some(never_signed) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
         return Ok(Some(found.swap_remove(never_signed)));
     }
@@ -234,13 +245,17 @@ pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, E
     Ok(unknown_among(owner, ledger.validators().collect(), ledger.genesis_validators_root()))
 }
 
-/// Returns the owner's validators that are not among the ledger's `known` validators. `network` is the ledger's network.
+/// Returns the owner's validators that the ledger lacks. The ledger has the validators `known`, and is for the chain `network`.
+///
+/// Returns nothing if the ledger belongs to another cluster or network. Opening that ledger then fails with a clearer error.
 fn unknown_among(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
-    let is_new = |key: &&GroupKey| !known.contains(key);
-    let unknown: Vec<GroupKey> = owner.validators.iter().filter(is_new).copied().collect();
-    // For a ledger of another cluster or network, no validator is reported, because opening that ledger gives a clearer error.
-    let is_foreign = !known.is_empty() && unknown.len() == owner.validators.len();
-    if is_foreign || network != owner.genesis_validators_root { Vec::new() } else { unknown }
+    let has_own_validator = owner.validators.iter().any(|key| known.contains(key));
+    let is_of_this_cluster = known.is_empty() || has_own_validator;
+    let is_own_ledger = is_of_this_cluster && network == owner.genesis_validators_root;
+    if !is_own_ledger {
+        return Vec::new();
+    }
+    owner.validators.iter().filter(|key| !known.contains(key)).copied().collect()
 }
 
 /// Opens an existing ledger.
@@ -273,20 +288,22 @@ pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
 /// Opens or creates the ledger, and imports all declared histories. Also returns the conflicts that the imports have found.
 fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteStore>, Imported), Error> {
     let path = data.ledger();
-    let declared = declaration::read_all(data, owner)?;
+    let found = declaration::read_all(data, owner)?;
     let ledger_exists = exists(path)?;
-    if !ledger_exists && declared.is_empty() {
+    if !ledger_exists && found.is_empty() {
         return Err(missing(data));
     }
-    let declared = require_declared(path, &unknown_validators(path, owner)?, declared)?;
+    let declared = require_declared(path, &unknown_validators(path, owner)?, found)?;
     let mut ledger = if ledger_exists { open(path, owner)? } else { create(path, owner)? };
     let mut all = Imported::default();
     for declaration in &declared {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        if declaration.obstacle.is_none() {
+        // A file that cannot be marked is imported at every start, which is not worth a message.
+        if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();
+            // This count includes the conflicts of the earlier files.
             let conflicts = all.conflicts.len();
             tracing::info!(
                 topic = "ledger",
@@ -299,7 +316,7 @@ fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteSt
     }
     // The declarations are marked only now that the ledger has stored them, so a crash cannot lose a history.
     for declaration in &declared {
-        if declaration.obstacle.is_none() {
+        if declaration.can_be_marked_imported() {
             declaration::mark(&declaration.path)?;
         }
     }
@@ -313,8 +330,10 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Checks that a declaration lists each of the `unknown` validators, because an exported history can lack keys by mistake. A declaration
-/// that cannot be marked as imported does not count for this check.
+/// Checks that each of the `unknown` validators is listed in a declared history, because an exported history can lack keys by mistake. On
+/// success, returns `declared` unchanged.
+///
+/// A history counts only if its file can be marked as imported. Otherwise a later ledger could start from the same, outdated history.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],
@@ -322,17 +341,25 @@ fn require_declared(
 ) -> Result<Vec<Declaration>, Error> {
     let mut declared_keys = BTreeSet::new();
     for declaration in &declared {
-        if declaration.obstacle.is_none() {
+        if declaration.can_be_marked_imported() {
             declared_keys.extend(declaration.history.keys());
         }
     }
-    let Some(key) = unknown.iter().find(|key| !declared_keys.contains(&key.0)) else { return Ok(declared) };
-    // If only an unmarkable declaration lists the validator, the error names that obstacle.
-    let listing = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
-    if let Some(Declaration { path: declaration, obstacle: Some(cause), .. }) = listing {
-        return Err(Error::Unmarkable { path: path.to_owned(), declaration, cause });
+    let first_unlisted = unknown.iter().find(|key| !declared_keys.contains(&key.0));
+    match first_unlisted {
+        None => Ok(declared),
+        Some(key) => Err(missing_history_error(path, *key, declared)),
     }
-    Err(Error::NoHistory { path: path.to_owned(), key: *key })
+}
+
+/// Returns the error for a validator that has no usable history.
+fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
+    // A file may list the validator, but be unusable because it cannot be marked as imported. The error then says so.
+    let listing = declared.into_iter().find(|file| file.history.keys().contains(&key.0));
+    if let Some(Declaration { path: history_file, marking_error: Some(cause), .. }) = listing {
+        return Error::Unmarkable { path: ledger.to_owned(), declaration: history_file, cause };
+    }
+    Error::NoHistory { path: ledger.to_owned(), key }
 }
 
 /// Tries an import on a ledger in memory, so that a refused file does not leave an empty ledger on disk.

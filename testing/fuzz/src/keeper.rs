@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use custody::request::{Answer, Bare, Denial, Request};
+use custody::request::{Answer, Denial, ReducedMessage, Request};
 use custody::{Custody, EpochClock, NodeKeyring};
 use eth::{
     AttestationData, BeaconBlockHeader, DomainType, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Slot,
@@ -25,7 +25,7 @@ pub(crate) fn requests(bytes: &[u8]) {
     ledger.register([KEY]).expect("memory can be written");
     let custody =
         Custody::start(ledger, EpochClock::of(&spec), || Err::<Ledger<MemoryStore>, _>("it never closes"));
-    custody.hold(&NodeKeyring::new(&[]), spec);
+    custody.set_keyring_and_spec(&NodeKeyring::new(&[]), spec);
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     for request in bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()) {
         let wanted = if let Request::Sign(wanted) = &request { wanted.clone() } else { Vec::new() };
@@ -47,7 +47,7 @@ pub(crate) fn requests(bytes: &[u8]) {
                 BlsToExecutionChange,
                 ApplicationBuilder,
             ];
-            let is_harmless = matches!(bare, Bare::Other(purpose, ..) if !costly.contains(purpose));
+            let is_harmless = matches!(bare, ReducedMessage::Other(purpose, ..) if !costly.contains(purpose));
             assert!(
                 is_harmless || signatures.each.iter().all(|one| one.err() == Some(Denial::NotPermitted)),
                 "{bare:?}"
@@ -68,10 +68,13 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         block: Some(Slot(9)),
     };
     let others = [DomainType::Randao, DomainType::VoluntaryExit]
-        .map(|purpose| Bare::Other(purpose, Epoch(1), Root::ZERO));
-    let wanted = [Bare::Attestation(AttestationData::default()), Bare::Block(BeaconBlockHeader::default())]
-        .into_iter()
-        .chain(others);
+        .map(|purpose| ReducedMessage::Other(purpose, Epoch(1), Root::ZERO));
+    let wanted = [
+        ReducedMessage::Attestation(AttestationData::default()),
+        ReducedMessage::Block(BeaconBlockHeader::default()),
+    ]
+    .into_iter()
+    .chain(others);
     let requests = [
         Request::Check(vote.clone()),
         Request::Permit(vote.clone()),

@@ -25,7 +25,7 @@ impl Coefficients {
     pub(crate) fn take(&mut self, count: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(count * COEFFICIENT_BYTES + 32);
         while bytes.len() < count * COEFFICIENT_BYTES {
-            bytes.extend_from_slice(&self.block());
+            bytes.extend_from_slice(&self.next_bytes());
         }
         bytes.truncate(count * COEFFICIENT_BYTES);
         for coefficient in bytes.chunks_exact_mut(COEFFICIENT_BYTES) {
@@ -42,12 +42,13 @@ impl Coefficients {
         // Reject the bytes from the largest multiple of `BASE` upwards, because they would bias the digits towards small values.
         let limit = u8::MAX - u8::MAX % BASE;
         let mut unbiased_bytes =
-            std::iter::repeat_with(|| self.block()).flatten().filter(|byte| *byte < limit);
+            std::iter::repeat_with(|| self.next_bytes()).flatten().filter(|byte| *byte < limit);
         let mut next_digit = || unbiased_bytes.next().expect("the stream has no end") % BASE;
         (0..count).map(|_| Factor::new(&mut next_digit)).collect()
     }
 
-    fn block(&mut self) -> [u8; 32] {
+    /// Returns the next 32 bytes of the stream.
+    fn next_bytes(&mut self) -> [u8; 32] {
         let mut hash = Sha256::new();
         hash.update(LABEL);
         hash.update(self.seed);

@@ -12,7 +12,10 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base of the digits. It equals the cofactor's smallest prime factor, because a larger base would not make a subgroup check stronger.
+/// The base of the digits, which is the smallest prime factor of the curve's cofactor.
+///
+/// A bad signature can have a component of order 13. Any multiple of 13 cancels that component, so one digit in 13 hides the bad signature.
+/// A larger base would not improve these odds.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -40,20 +43,23 @@ impl Factor {
 }
 
 /// Returns Σ factorᵢ·signatureᵢ, or `None` if a signature is outside the subgroup. The signatures must be on the curve.
+///
+/// Each digit position gives an independent random sum of the signatures, and each sum gets a subgroup check. A signature outside the
+/// subgroup passes one check with a probability of at most 1/13, so it almost never passes all 18 checks.
 pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<blst_p2> {
-    let mut mixture = blst_p2::default();
+    let mut total = blst_p2::default();
     for place in (0..PLACES).rev() {
         let sum = sum_at(place, signatures, factors);
         if !G2::is_in_subgroup(&sum) {
             return None;
         }
-        mixture = points::sum(&times_base(&mixture), &sum);
+        total = points::sum(&times_thirteen(&total), &sum);
     }
-    Some(mixture)
+    Some(total)
 }
 
 /// Multiplies a point by the base 13, as 8·P + 4·P + P.
-fn times_base(point: &blst_p2) -> blst_p2 {
+fn times_thirteen(point: &blst_p2) -> blst_p2 {
     let four = G2::double(&G2::double(point));
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
@@ -111,8 +117,8 @@ mod tests {
         for count in [1, 2, 7, 60] {
             let signatures = signatures(count);
             let factors = Coefficients::new([count; 32]).factors(signatures.len());
-            let mixture = mix(&signatures, &factors).expect("they are in the subgroup");
-            assert_eq!(mixture, combination(&signatures, &factors));
+            let total = mix(&signatures, &factors).expect("they are in the subgroup");
+            assert_eq!(total, combination(&signatures, &factors));
         }
     }
 

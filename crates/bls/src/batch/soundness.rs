@@ -1,6 +1,6 @@
-//! Tests the joint check against attackers who prepare invalid signatures together. Each attempt has one check.
+//! Tests that batch verification rejects invalid signatures, even if an attacker makes their errors cancel out.
 
-use blst::{blst_p2, blst_p2_affine, min_pk};
+use blst::{blst_p2, min_pk};
 
 use super::coefficients::COEFFICIENT_BYTES;
 use super::{Coefficients, Entry, Verifier};
@@ -45,18 +45,20 @@ impl Signers {
         }
     }
 
-    /// Whether these signatures, each of a signer and a message, hold together.
-    fn hold(&self, claims: &[(usize, usize, blst_p2)], seed: [u8; 32]) -> bool {
+    /// Whether the claims pass one batch check. Each claim is a signer's index, a message's index and a signature.
+    fn passes_batch_check(&self, claims: &[(usize, usize, blst_p2)], seed: [u8; 32]) -> bool {
         let mut verifier = Verifier::new(Some(Coefficients::new(seed)));
         let signatures = G2::to_affine(&claims.iter().map(|(.., signature)| *signature).collect::<Vec<_>>());
-        let entry = |((signer, message, _), signature): (&(usize, usize, _), &blst_p2_affine)| Entry {
-            key: self.keys[*signer],
-            message: verifier.message_with(MESSAGES[*message], Some(&self.hashes[*message])),
-            signature: (*signature).into(),
-        };
-        let entries: Vec<Entry> = claims.iter().zip(&signatures).map(entry).collect();
-        // None says that one of them is no signature at all: an error may take all of it away.
-        verifier.all_hold_unchecked(&entries) == Some(true)
+        let mut entries = Vec::new();
+        for (&(signer, message, _), signature) in claims.iter().zip(signatures) {
+            entries.push(Entry {
+                key: self.keys[signer],
+                message: verifier.message_with(MESSAGES[message], Some(&self.hashes[message])),
+                signature: signature.into(),
+            });
+        }
+        // An added error can turn a signature into the identity. The verifier then returns `None`, which also counts as a rejection.
+        verifier.check_subgroup_and_verify_all(&entries) == Some(true)
     }
 }
 
@@ -68,16 +70,16 @@ fn minus(left: &blst_p2, right: &blst_p2) -> blst_p2 {
     G2::add(left, &G2::negate(&G2::to_affine(&[*right])[0]))
 }
 
-/// The kinds of errors.
+/// The ways to make a batch invalid. An *error* is a curve point that is added to a valid signature.
 #[derive(Clone, Copy, Debug)]
 enum Wrong {
     OtherMessage,
     OtherKey,
-    /// Two errors whose sum is nothing.
+    /// Two signatures get errors that cancel out.
     Pair,
-    /// Three.
+    /// Three signatures get errors that cancel out.
     Triple,
-    /// Two errors whose sum is nothing once each is multiplied by a number from 1 to 4.
+    /// Two signatures get opposite errors, and each error is multiplied by a random number from 1 to 4.
     WeightedPair,
 }
 
@@ -88,7 +90,7 @@ fn a_wrong_signature_is_never_accepted() {
     let random = &mut Random(0x5eed);
     let ways = [Wrong::OtherMessage, Wrong::OtherKey, Wrong::Pair, Wrong::Triple, Wrong::WeightedPair];
     for number in 0..2_000 {
-        // Those of 40 and more go the way of large batches.
+        // Every hundredth batch has at least 40 signatures, so that the batched subgroup check is tested too.
         let size = if number % 100 == 0 { 40 + random.below(10) } else { 3 + random.below(5) };
         let messages = if number % 10 == 0 { MESSAGES.len() } else { 1 };
         let mut claims: Vec<(usize, usize, blst_p2)> = (0..size)
@@ -96,7 +98,7 @@ fn a_wrong_signature_is_never_accepted() {
             .map(|(signer, message)| (signer, message, signers.signatures[signer][message]))
             .collect();
         if number % 200 == 0 {
-            assert!(signers.hold(&claims, random.seed()), "{size} that are right");
+            assert!(signers.passes_batch_check(&claims, random.seed()), "{size} that are right");
         }
 
         let way = ways[random.below(ways.len())];
@@ -104,7 +106,7 @@ fn a_wrong_signature_is_never_accepted() {
         let (second, third) = ((first + 1) % size, (first + 2) % size);
         let errors = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
         let mut add = |at: usize, error: &blst_p2| claims[at].2 = points::sum(&claims[at].2, error);
-        let nothing = blst_p2::default();
+        let identity = blst_p2::default();
         match way {
             Wrong::OtherMessage => {
                 let (signer, message, _) = claims[first];
@@ -113,23 +115,26 @@ fn a_wrong_signature_is_never_accepted() {
             Wrong::OtherKey => claims[first].2 = signers.signatures[second][claims[first].1],
             Wrong::Pair => {
                 add(first, &errors[0]);
-                add(second, &minus(&nothing, &errors[0]));
+                add(second, &minus(&identity, &errors[0]));
             }
             Wrong::Triple => {
                 add(first, &errors[0]);
                 add(second, &errors[1]);
-                add(third, &minus(&minus(&nothing, &errors[0]), &errors[1]));
+                add(third, &minus(&minus(&identity, &errors[0]), &errors[1]));
             }
             Wrong::WeightedPair => {
                 add(first, &times(&errors[0], 1 + random.below(4) as u64));
-                add(second, &minus(&nothing, &times(&errors[0], 1 + random.below(4) as u64)));
+                add(second, &minus(&identity, &times(&errors[0], 1 + random.below(4) as u64)));
             }
         }
-        assert!(!signers.hold(&claims, random.seed()), "try {number}: {way:?} at {first} of {size}");
+        assert!(
+            !signers.passes_batch_check(&claims, random.seed()),
+            "try {number}: {way:?} at {first} of {size}"
+        );
     }
 }
 
-/// The check depends on this: errors can be prepared for one seed, but no other seed accepts them.
+/// Shows why the seed must be unpredictable. An attacker who knows the seed can forge a batch, but that batch fails with any other seed.
 #[test]
 fn errors_cancel_out_only_for_a_known_seed() {
     let signers = Signers::new(3);
@@ -139,27 +144,31 @@ fn errors_cancel_out_only_for_a_known_seed() {
         let coefficients = Coefficients::new(known).take(2);
         let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
         let mut numbers = coefficients.chunks_exact(COEFFICIENT_BYTES).map(number);
-        let (one, other) = (numbers.next().expect("the first"), numbers.next().expect("the second"));
+        let first_coefficient = numbers.next().expect("the first");
+        let second_coefficient = numbers.next().expect("the second");
         let error = &signers.signatures[2][1];
         let [first, second] = [0, 1].map(|signer| signers.signatures[signer][0]);
-        let claims =
-            [(0, 0, points::sum(&first, &times(error, other))), (1, 0, minus(&second, &times(error, one)))];
-        assert!(signers.hold(&claims, known), "made for this seed");
+        // With the coefficients a and b, the errors b·E and −a·E cancel out: a·b·E − b·a·E = 0.
+        let first_forged = points::sum(&first, &times(error, second_coefficient));
+        let second_forged = minus(&second, &times(error, first_coefficient));
+        // Signers 0 and 1 both claim to have signed message 0.
+        let claims = [(0, 0, first_forged), (1, 0, second_forged)];
+        assert!(signers.passes_batch_check(&claims, known), "made for this seed");
         let mut near = known;
         near[random.below(32)] ^= 1 << random.below(8);
         for seed in [near, random.seed(), [0; 32]] {
-            assert!(!signers.hold(&claims, seed));
+            assert!(!signers.passes_batch_check(&claims, seed));
         }
     }
 }
 
-/// Sixty-four bits, each as often set as not, whatever the place in the batch.
+/// Each of the 64 bits is set in about half of the coefficients.
 #[test]
 fn coefficients_have_all_their_bits() {
     const COUNT: usize = 4_000;
     let coefficients = Coefficients::new([9; 32]).take(COUNT);
     for bit in 0..COEFFICIENT_BYTES * 8 {
-        let is_set = |coefficient: &&[u8]| coefficient[bit / 8] >> (bit % 8) & 1 == 1;
+        let is_set = |coefficient: &&[u8]| (coefficient[bit / 8] & (1 << (bit % 8))) != 0;
         let set = coefficients.chunks_exact(COEFFICIENT_BYTES).filter(is_set).count();
         assert!(set.abs_diff(COUNT / 2) < 200, "bit {bit} is set in {set} of {COUNT}");
     }

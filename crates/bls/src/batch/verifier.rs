@@ -17,17 +17,18 @@ use crate::native::public_multiples;
 use crate::signature::is_identity;
 
 /// A failed batch of at most this size is verified one signature at a time, because further bisection would save nothing.
-const SINGLY: usize = 8;
+const MAX_VERIFIED_SINGLY: usize = 8;
 
 /// The number of signatures at which the batched subgroup check becomes faster than checking each signature.
-const MANY: usize = 40;
+const MIN_FOR_BATCHED_SUBGROUP_CHECK: usize = 40;
 
 /// The maximum number of terms per sum for which `public_multiples::sums` is faster than blst's multi-scalar multiplication.
-const FEW: usize = 4;
+const MAX_TERMS_OF_SHORT_SUM: usize = 4;
 
 /// One signature to verify, with its key and message.
 ///
-/// The key must be in the subgroup and not the identity. The same holds for the signature, except in the verifier's `*_unchecked` methods.
+/// The key must be in the subgroup and must not be the identity. The signature must meet the same two conditions, unless the verifier's
+/// method has `subgroup` in its name.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) key: min_pk::PublicKey,
@@ -89,37 +90,39 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Whether all entries' signatures are valid, for signatures that have had no subgroup check. Returns `None` if a signature is the
-    /// identity or outside the subgroup.
-    pub(crate) fn all_hold_unchecked(&mut self, entries: &[Entry]) -> Option<bool> {
-        match &mut self.coefficients {
-            Some(coefficients) if entries.len() >= MANY => {
-                if entries.iter().any(|entry| is_identity(&entry.signature)) {
-                    return None;
-                }
-                let factors = coefficients.factors(entries.len());
-                let mixture = mix(&signatures(entries), &factors)?;
-                let (entries, magnitudes) = move_signs_to_keys(entries, &factors);
-                Some(self.verify_mixture(&mixture, &entries, &magnitudes, Factor::BITS))
+    /// Checks that every signature is in the subgroup and is not the identity. Returns `None` if that check fails. Otherwise returns
+    /// whether all signatures are valid.
+    pub(crate) fn check_subgroup_and_verify_all(&mut self, entries: &[Entry]) -> Option<bool> {
+        if entries.len() >= MIN_FOR_BATCHED_SUBGROUP_CHECK
+            && let Some(coefficients) = &mut self.coefficients
+        {
+            if entries.iter().any(|entry| is_identity(&entry.signature)) {
+                return None;
             }
-            _ => {
-                if !entries.iter().all(|entry| is_sound(&entry.signature)) {
-                    return None;
-                }
-                Some(self.all_hold(entries))
-            }
+            let factors = coefficients.factors(entries.len());
+            // `mix` also checks that all signatures are in the subgroup.
+            let mixture = mix(&signatures(entries), &factors)?;
+            let (adjusted_entries, magnitudes) = move_signs_to_keys(entries, &factors);
+            return Some(self.verify_mixture(&mixture, &adjusted_entries, &magnitudes, Factor::BITS));
+        }
+        if entries.iter().all(|entry| is_nonzero_in_subgroup(&entry.signature)) {
+            Some(self.all_hold(entries))
+        } else {
+            None
         }
     }
 
-    /// Returns whether each entry's signature is valid, for signatures that have had no subgroup check.
-    pub(crate) fn judge_unchecked(&mut self, entries: &[Entry]) -> Vec<bool> {
-        let all_hold = self.all_hold_unchecked(entries);
+    /// Returns whether each entry's signature is in the subgroup and valid.
+    pub(crate) fn check_subgroup_and_verify_each(&mut self, entries: &[Entry]) -> Vec<bool> {
+        let all_hold = self.check_subgroup_and_verify_all(entries);
         if all_hold == Some(true) {
             return vec![true; entries.len()];
         }
-        // These subgroup checks may repeat work of the batch check, but they are cheap compared with the search below.
-        let positions: Vec<usize> =
-            (0..entries.len()).filter(|position| is_sound(&entries[*position].signature)).collect();
+        // The batch has failed. Drop the signatures that are outside the subgroup or the identity, and then verify the remaining
+        // signatures.
+        let positions: Vec<usize> = (0..entries.len())
+            .filter(|position| is_nonzero_in_subgroup(&entries[*position].signature))
+            .collect();
         let in_subgroup: Vec<Entry> = positions.iter().map(|position| entries[*position]).collect();
         let mut are_valid = vec![false; entries.len()];
         for (position, verdict) in positions.into_iter().zip(self.judge(&in_subgroup)) {
@@ -151,7 +154,7 @@ impl<'a> Verifier<'a> {
 
     /// Finds the invalid entries of a failed batch by bisection. An entry is marked as invalid only after it has failed a check by itself.
     fn find_invalid(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
-        if entries.len() <= SINGLY {
+        if entries.len() <= MAX_VERIFIED_SINGLY {
             return self.judge_singly(entries, verdicts);
         }
         let middle = entries.len() / 2;
@@ -199,17 +202,20 @@ impl<'a> Verifier<'a> {
             for (entry, scalar) in terms() {
                 let key: blst_p1_affine = entry.key.into();
                 // Grouping by x-coordinate puts a key and its negation together. For the negated key, negate the hash instead.
-                let (first, hashes) = by_key.entry(key.x.l).or_insert_with(|| (key, Terms::default()));
-                hashes.push(G2::negate_if(*first != key, &self.hashes[entry.message]), scalar);
+                let x_coordinate = key.x.l;
+                let (stored_key, hash_terms) =
+                    by_key.entry(x_coordinate).or_insert_with(|| (key, Terms::default()));
+                let is_negated = *stored_key != key;
+                hash_terms.push(G2::negate_if(is_negated, &self.hashes[entry.message]), scalar);
             }
             if 2 * by_key.len() <= by_message.len() {
-                let (keys, hashes): (Vec<_>, Vec<_>) = by_key.into_values().unzip();
-                return pairings_match(&sums(&hashes, bits), &keys, &signature);
+                let (keys, hash_terms): (Vec<_>, Vec<_>) = by_key.into_values().unzip();
+                return pairings_match(&sums(&hash_terms, bits), &keys, &signature);
             }
         }
-        let (messages, keys): (Vec<_>, Vec<_>) = by_message.into_iter().unzip();
+        let (messages, key_terms): (Vec<_>, Vec<_>) = by_message.into_iter().unzip();
         let hashes: Vec<_> = messages.into_iter().map(|message| self.hashes[message]).collect();
-        pairings_match(&hashes, &sums(&keys, bits), &signature)
+        pairings_match(&hashes, &sums(&key_terms, bits), &signature)
     }
 }
 
@@ -239,34 +245,35 @@ impl<C: Curve> Terms<C> {
 
 /// Computes Σ scalarᵢ·pointᵢ for each list of terms. No list may be empty.
 fn sums<C: Curve>(term_lists: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
-    let sums: Vec<C::Projective> = if term_lists.iter().all(|Terms(points, _)| points.len() <= FEW) {
-        let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
-        public_multiples::sums::<C>(&pairs)
-    } else {
-        term_lists.iter().map(|Terms(points, scalars)| C::multiply_each(points, scalars, bits)).collect()
-    };
+    let sums: Vec<C::Projective> =
+        if term_lists.iter().all(|Terms(points, _)| points.len() <= MAX_TERMS_OF_SHORT_SUM) {
+            let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
+            public_multiples::sums::<C>(&pairs)
+        } else {
+            term_lists.iter().map(|Terms(points, scalars)| C::multiply_each(points, scalars, bits)).collect()
+        };
     C::to_affine(&sums)
 }
 
 /// Negates the key of each entry whose factor is negative. Returns the new entries, and the factors' absolute values, concatenated.
 fn move_signs_to_keys(entries: &[Entry], factors: &[Factor]) -> (Vec<Entry>, Vec<u8>) {
-    let mut signed_entries = Vec::with_capacity(entries.len());
+    let mut adjusted_entries = Vec::with_capacity(entries.len());
     let mut magnitudes = Vec::new();
     for (entry, factor) in entries.iter().zip(factors) {
         let (is_negative, magnitude) = factor.parts();
         magnitudes.extend(magnitude);
         let key = if is_negative { G1::negate(&entry.key.into()).into() } else { entry.key };
-        signed_entries.push(Entry { key, ..*entry });
+        adjusted_entries.push(Entry { key, ..*entry });
     }
-    (signed_entries, magnitudes)
+    (adjusted_entries, magnitudes)
 }
 
 fn signatures(entries: &[Entry]) -> Vec<blst_p2_affine> {
     entries.iter().map(|entry| entry.signature.into()).collect()
 }
 
-/// Whether the signature, which is on the curve, is in the subgroup and not the identity.
-pub(crate) fn is_sound(signature: &min_pk::Signature) -> bool {
+/// Whether the signature is in the subgroup and is not the identity. The caller must have checked that the signature is on the curve.
+pub(crate) fn is_nonzero_in_subgroup(signature: &min_pk::Signature) -> bool {
     signature.validate(true).is_ok()
 }
 

@@ -1,15 +1,14 @@
 //! Finds the invalid partial signatures in a batch that failed verification.
 //!
 //! ```text
-//!  partials of share 1 ──► one check: all Good, or all Suspect
-//!  partials of share 2 ──► one check …                             (outside the subgroup: Bad at once)
-//!        │
-//!        ├── items with a quorum of Good ──► combine ──► verify ──► name each Suspect by interpolation
-//!        └── items without ──► verify their Suspects, halving ──► combine what is Good
+//! 1. Verify all partial signatures of one share in one batch. They all become Good, or they all become Suspect.
+//! 2. If an item has too few Good signatures, verify its Suspects by bisection.
+//! 3. Combine each item's Good signatures, and verify the results in one batch.
+//! 4. Judge each remaining Suspect: compare it with the signature that the Good signatures predict for its share.
 //! ```
 //!
-//! With enough honest members, the search costs one check per share and one check for the results, however many of one member's partial
-//! signatures are invalid. A lying member thus causes about three times the usual work.
+//! If enough members are honest, step 2 has nothing to do. The search then costs one check per share and one check for the results. That
+//! cost does not grow with the number of invalid signatures.
 
 use std::collections::BTreeMap;
 
@@ -20,29 +19,37 @@ use crate::batch::Entry;
 use crate::signature::is_identity;
 
 /// The location of a partial signature: the index of its task, and its index within that task.
-type Place = (usize, usize);
+type Location = (usize, usize);
 
 impl Combination<'_> {
     /// Finds the invalid partial signatures of the `failed` tasks, and combines the valid partial signatures where enough remain.
     pub(super) fn search(&mut self, failed: &[usize]) {
-        self.test_shares(failed);
-        self.test_suspects(&self.without_quorum(failed));
+        self.verify_share_by_share(failed);
+
+        // A failed batch makes valid signatures suspect, too. Look for those signatures where a task needs them.
+        self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
+
+        // If a task now has its combined signature, its good signatures show cheaply which suspects are invalid.
+        let mut without_signature = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];
             if task.is_settled() {
                 task.judge_suspects(usize::from(self.threshold));
+            } else {
+                without_signature.push(*index);
             }
         }
-        let unsettled: Vec<usize> =
-            failed.iter().copied().filter(|index| !self.tasks[*index].is_settled()).collect();
-        self.test_suspects(&unsettled);
+
+        // In the other tasks, only a pairing check can tell which suspects are invalid.
+        self.verify_suspects(&without_signature);
     }
 
-    /// Verifies the tasks' partial signatures with one batch check per share. If a batch of several fails, they all become suspects.
-    fn test_shares(&mut self, tasks: &[usize]) {
-        for places in self.by_share(tasks).into_values() {
-            let (places, entries) = self.sound_entries(&places);
+    /// Verifies the tasks' partial signatures with one batch check per share. If a batch fails and has more than one signature, all its
+    /// signatures become suspects.
+    fn verify_share_by_share(&mut self, tasks: &[usize]) {
+        for group in self.group_by_share(tasks).into_values() {
+            let (locations, entries) = self.reject_outside_subgroup(&group);
             let status = if self.verifier.all_hold(&entries) {
                 PartialStatus::Good
             } else if entries.len() == 1 {
@@ -50,7 +57,7 @@ impl Combination<'_> {
             } else {
                 PartialStatus::Suspect
             };
-            for (task, partial) in &places {
+            for (task, partial) in &locations {
                 self.tasks[*task].checks += 1;
                 self.tasks[*task].statuses[*partial] = status;
             }
@@ -59,36 +66,37 @@ impl Combination<'_> {
 
     /// Groups the tasks' untested partial signatures by share.
     ///
-    /// If a share has several partial signatures for one task, they go into separate groups, so that a group has at most one entry per
-    /// task.
-    fn by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Place>> {
-        let mut groups: BTreeMap<(ShareIndex, usize), Vec<Place>> = BTreeMap::new();
-        for index in tasks {
-            let task = &self.tasks[*index];
-            for (place, partial) in task.partials.iter().enumerate() {
-                if task.statuses[place] == PartialStatus::Untested {
+    /// A group has at most one signature per task. So the map's key is the share and a counter: 0 for the share's first signature in a
+    /// task, 1 for its second signature, and so on.
+    fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
+        let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
+        for task_index in tasks {
+            let task = &self.tasks[*task_index];
+            for (partial_index, partial) in task.partials.iter().enumerate() {
+                if task.statuses[partial_index] == PartialStatus::Untested {
                     let share = partial.share();
                     let earlier_of_share =
-                        task.partials[..place].iter().filter(|other| other.share() == share).count();
-                    groups.entry((share, earlier_of_share)).or_default().push((*index, place));
+                        task.partials[..partial_index].iter().filter(|other| other.share() == share).count();
+                    groups.entry((share, earlier_of_share)).or_default().push((*task_index, partial_index));
                 }
             }
         }
         groups
     }
 
-    /// Returns the locations and verifier entries of the partial signatures that pass the subgroup check. Marks the others as bad.
-    fn sound_entries(&mut self, places: &[Place]) -> (Vec<Place>, Vec<Entry>) {
-        let mut in_subgroup = Vec::with_capacity(places.len());
-        let mut entries = Vec::with_capacity(places.len());
-        for (index, partial) in places {
-            let task = &mut self.tasks[*index];
-            match task.entry(*partial).filter(|entry| entry.signature.subgroup_check()) {
+    /// Marks each partial signature as bad if it is outside the subgroup or has no share key. Returns the locations and the verifier
+    /// entries of the other signatures.
+    fn reject_outside_subgroup(&mut self, locations: &[Location]) -> (Vec<Location>, Vec<Entry>) {
+        let mut in_subgroup = Vec::with_capacity(locations.len());
+        let mut entries = Vec::with_capacity(locations.len());
+        for (task_index, partial_index) in locations {
+            let task = &mut self.tasks[*task_index];
+            match task.entry(*partial_index).filter(|entry| entry.signature.subgroup_check()) {
                 Some(entry) => {
-                    in_subgroup.push((*index, *partial));
+                    in_subgroup.push((*task_index, *partial_index));
                     entries.push(entry);
                 }
-                None => task.statuses[*partial] = PartialStatus::Bad,
+                None => task.statuses[*partial_index] = PartialStatus::Bad,
             }
         }
         (in_subgroup, entries)
@@ -103,29 +111,31 @@ impl Combination<'_> {
     }
 
     /// Verifies all suspect partial signatures of the tasks, and marks each as good or bad.
-    fn test_suspects(&mut self, tasks: &[usize]) {
-        let mut places: Vec<Place> = Vec::new();
-        for task in tasks {
-            for partial in self.tasks[*task].suspects() {
-                places.push((*task, partial));
+    fn verify_suspects(&mut self, tasks: &[usize]) {
+        let mut locations: Vec<Location> = Vec::new();
+        for task_index in tasks {
+            for partial_index in self.tasks[*task_index].suspects() {
+                locations.push((*task_index, partial_index));
             }
         }
         // Sort by share. A liar's signatures are then adjacent, so bisection can accept the honest signatures in large groups.
-        places.sort_by_key(|(task, partial)| (self.tasks[*task].partials[*partial].share(), *task));
-        // `filter_map` drops nothing here: a partial signature without a share key is marked as bad, and never as a suspect.
+        locations.sort_by_key(|(task, partial)| (self.tasks[*task].partials[*partial].share(), *task));
+        // Every suspect has an entry, so `entries` and `locations` have the same length and order.
         let entries: Vec<Entry> =
-            places.iter().filter_map(|(task, partial)| self.tasks[*task].entry(*partial)).collect();
-        for ((task, partial), verdict) in places.into_iter().zip(self.verifier.judge(&entries)) {
-            let task = &mut self.tasks[task];
+            locations.iter().filter_map(|(task, partial)| self.tasks[*task].entry(*partial)).collect();
+        for ((task_index, partial_index), verdict) in locations.into_iter().zip(self.verifier.judge(&entries))
+        {
+            let task = &mut self.tasks[task_index];
             task.checks += verdict.checks;
-            task.statuses[partial] = if verdict.holds { PartialStatus::Good } else { PartialStatus::Bad };
+            task.statuses[partial_index] =
+                if verdict.holds { PartialStatus::Good } else { PartialStatus::Bad };
         }
     }
 
     /// Combines the verified partial signatures, and stores each result that verifies. A result fails only if the share keys do not match
     /// the group key.
     fn combine_good(&mut self, tasks: &[usize]) {
-        let mut candidates = self.candidates(tasks, PartialStatus::Good);
+        let mut candidates = self.combine_partials(tasks, PartialStatus::Good);
         // A combination of valid partial signatures is in the subgroup. But it can be the identity if the share keys are inconsistent.
         candidates.retain(|candidate| !is_identity(&candidate.signature));
         let entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();

@@ -1,7 +1,9 @@
 //! Multiplies one fixed point by many secrets, using a table of the point's multiples. This is three times as fast as double-and-add.
 //!
-//! A secret is written as Σ dᵢ·32ⁱ with digits dᵢ from −16 to 15. The table holds j·32ⁱ·P for each digit position i, called a *place*, and
-//! each j from 1 to 16. Each place reads all of its table entries and costs one addition, so the running time does not depend on the
+//! A secret is written as Σ dᵢ·32ⁱ, with digits dᵢ from −16 to 15. The position i of a digit is called its *place*. For each place, the
+//! table holds the point's multiples 1·32ⁱ to 16·32ⁱ.
+//!
+//! For each digit, a multiplication reads all 16 entries of the place and does one addition. So the running time does not depend on the
 //! secret.
 
 use std::sync::LazyLock;
@@ -15,8 +17,9 @@ use super::points::{Curve, G1, G2, generator};
 
 /// Bits of a digit.
 const WIDTH: usize = 5;
-const LARGEST: usize = 1 << (WIDTH - 1);
-/// The number of digits of a secret: 51 digits for its 255 bits, and one digit for a carry.
+/// The largest absolute value of a digit. Digits range from −16 to 15.
+const MAX_MAGNITUDE: usize = 1 << (WIDTH - 1);
+/// The number of digit positions in a secret. 255 bits make 51 digits of 5 bits each, and a carry needs one more digit.
 const PLACES: usize = 52;
 
 /// Returns the generator times the secret, which is the secret's public key. Runs in constant time.
@@ -31,11 +34,11 @@ pub(crate) struct Multiples<C: Curve>(Vec<C::Affine>);
 impl<C: Curve> Multiples<C> {
     /// Builds the table, which costs about as much as a dozen scalar multiplications.
     pub(crate) fn new(point: &C::Affine) -> Multiples<C> {
-        let mut multiples = Vec::with_capacity(PLACES * LARGEST);
+        let mut multiples = Vec::with_capacity(PLACES * MAX_MAGNITUDE);
         let mut unit = *point;
         for _ in 0..PLACES {
             let mut multiple = C::Projective::default();
-            for _ in 0..LARGEST {
+            for _ in 0..MAX_MAGNITUDE {
                 multiple = C::add(&multiple, &unit);
                 multiples.push(multiple);
             }
@@ -47,8 +50,8 @@ impl<C: Curve> Multiples<C> {
 
     /// Returns the table's point times the secret. Runs in constant time.
     pub(crate) fn times(&self, secret: &blst_scalar) -> C::Projective {
-        let digits = Zeroizing::new(digits(&secret.b));
-        let places = self.0.chunks_exact(LARGEST).zip(digits.iter());
+        let digits = Zeroizing::new(signed_digits(&secret.b));
+        let places = self.0.chunks_exact(MAX_MAGNITUDE).zip(digits.iter());
         places.fold(C::Projective::default(), |sum, (multiples, digit)| {
             C::add(&sum, &choose::<C>(multiples, *digit))
         })
@@ -59,20 +62,23 @@ impl Multiples<G2> {
     /// Returns the table's point times each secret. Runs in constant time, and takes two thirds of the time of calling
     /// [`times`](Multiples::times) for each secret.
     ///
-    /// The sums stay in affine form, and all additions of one place share a single field inversion. The affine formula fails for equal or
-    /// opposite points, but these cannot occur. In absolute value, the digits below place i sum to less than 32ⁱ, and a non-zero digit at
-    /// place i contributes at least 32ⁱ. Together they stay below the group order, except at the last place, which therefore uses the
-    /// complete formula.
+    /// The sums stay in affine form, so all additions of one place can share one field inversion.
+    ///
+    /// The affine formula fails if the two points are equal or opposite. That cannot happen here. The digits below place i add up to less
+    /// than 32ⁱ in absolute value, and a non-zero digit at place i is worth at least 32ⁱ. So the two numbers are neither equal nor
+    /// opposite. Only at the last place can the numbers wrap around the group order, so that place uses the complete formula.
     pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
-        let digits = Zeroizing::new(secrets.iter().map(|secret| digits(&secret.b)).collect::<Vec<_>>());
-        let table_entry = |place: usize, digit| choose::<G2>(&self.0[place * LARGEST..][..LARGEST], digit);
+        let digit_lists =
+            Zeroizing::new(secrets.iter().map(|secret| signed_digits(&secret.b)).collect::<Vec<_>>());
+        let table_entry =
+            |place: usize, digit| choose::<G2>(&self.0[place * MAX_MAGNITUDE..][..MAX_MAGNITUDE], digit);
         let mut sums = vec![blst_p2_affine::default(); secrets.len()];
         let mut terms = sums.clone();
         let mut inverses = vec![blst_fp2::default(); secrets.len()];
         // The bitwise OR of each secret's digits so far. While this value is zero, the secret's sum is the identity.
         let mut lower_digits = Zeroizing::new(vec![0_i8; secrets.len()]);
         for place in 0..PLACES - 1 {
-            for (index, digits) in digits.iter().enumerate() {
+            for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
                 // The difference of the x-coordinates must not be zero. Only the identity has x = 0 in the subgroup, so the difference is
                 // zero only if both points are the identity. In that case, substitute a dummy point.
@@ -84,17 +90,18 @@ impl Multiples<G2> {
                 );
                 inverses[index] = field::subtract(&terms[index].x, &other.x);
             }
+            // So far, `inverses` holds the differences of the x-coordinates. Invert them in place.
             field::invert_all(&mut inverses);
-            for (index, digits) in digits.iter().enumerate() {
+            for (index, digits) in digit_lists.iter().enumerate() {
                 let are_identities = [lower_digits[index].ct_eq(&0), digits[place].ct_eq(&0)];
                 sums[index] = add_affine([&sums[index], &terms[index]], &inverses[index], are_identities);
                 lower_digits[index] |= digits[place];
             }
         }
         let add_last_place = |(sum, digits): (_, &[i8; PLACES])| {
-            G2::add(&G2::add(&blst_p2::default(), sum), &table_entry(PLACES - 1, digits[PLACES - 1]))
+            G2::add(&G2::to_projective(sum), &table_entry(PLACES - 1, digits[PLACES - 1]))
         };
-        let products = sums.iter().zip(digits.iter()).map(add_last_place).collect();
+        let products = sums.iter().zip(digit_lists.iter()).map(add_last_place).collect();
         field::erase(
             sums.iter_mut()
                 .chain(&mut terms)
@@ -122,16 +129,18 @@ fn add_affine(
 }
 
 /// Converts a little-endian number to signed base-32 digits from −16 to 15, with the lowest digit first.
-fn digits(number: &[u8; 32]) -> [i8; PLACES] {
+fn signed_digits(number: &[u8; 32]) -> [i8; PLACES] {
     let mut carry = 0;
     std::array::from_fn(|place| {
         let byte = place * WIDTH / 8;
         let bit = place * WIDTH % 8;
         let next = number.get(byte + 1).copied().unwrap_or_default();
         let bits = u16::from_le_bytes([number[byte], next]) >> bit;
-        let digit = (bits & (2 * LARGEST as u16 - 1)) as i8 + carry;
-        // A digit of 16 or more becomes negative by subtracting 32, and carries one into the next place.
-        carry = (digit + LARGEST as i8) >> WIDTH;
+        let unsigned_digit = (bits & 0b1_1111) as i8;
+        let digit = unsigned_digit + carry;
+        // The carry is 1 if the digit is 16 or more, and 0 otherwise. The shift computes this without a branch. A carry takes 32 from this
+        // digit, and adds 1 to the next digit.
+        carry = (digit + MAX_MAGNITUDE as i8) >> WIDTH;
         digit - (carry << WIDTH)
     })
 }
@@ -201,7 +210,7 @@ mod tests {
     #[test]
     fn digits_stand_for_their_number() {
         for secret in secrets() {
-            let digits = digits(&secret.to_blst().b);
+            let digits = signed_digits(&secret.to_blst().b);
             assert!(digits.iter().all(|digit| (-16..16).contains(digit)));
             let base = Scalar::from_u64(32);
             let value = digits.iter().rev().fold(Scalar::from_u64(0), |value, digit| {

@@ -43,6 +43,11 @@ pub(crate) trait Curve {
     /// Whether a point on the curve is in the prime order subgroup. The identity counts as a member.
     fn is_in_subgroup(point: &Self::Projective) -> bool;
 
+    /// Converts a point from affine to projective coordinates.
+    fn to_projective(point: &Self::Affine) -> Self::Projective {
+        Self::add(&Self::Projective::default(), point)
+    }
+
     fn negate(point: &Self::Affine) -> Self::Affine {
         Self::negate_if(true, point)
     }
@@ -184,19 +189,20 @@ impl Curve for G2 {
     }
 }
 
-/// Divides a point of the subgroup by 3, three times as fast as a general multiplication. A cluster of four needs no other division.
+/// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. A cluster of four needs no other
+/// division.
 ///
-/// The curve parameter is x = −z, and the endomorphism ψ multiplies a point by x. The group order is (x − 1)·(x³ + x²) + 1, so 1/(z + 1) =
-/// x³ + x². Therefore P/3 = (ψ³ + ψ²)(M), where M = ((z + 1)/3)·P.
+/// The endomorphism ψ multiplies a point by −z. The group order is z⁴ − z² + 1, which equals 1 − (z + 1)·(z² − z³). So, modulo the group
+/// order, 1/(z + 1) = z² − z³, and ψ² + ψ³ divides a point by z + 1. Applying ψ² + ψ³ to ((z + 1)/3)·P therefore gives P/3.
 fn divide_by_three(point: &blst_p2) -> blst_p2 {
-    let multiple = times_third_of_z_plus_one(point);
+    let multiple = multiply_by_addition_chain(point);
     psi(&psi(&sum(&psi(&multiple), &multiple)))
 }
 
 /// Multiplies a point by (z + 1)/3 with an addition chain. The chain needs only eleven additions, because the factor repeats the byte 0x55.
-fn times_third_of_z_plus_one(point: &blst_p2) -> blst_p2 {
+fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
-    let shifted = |point: &blst_p2, bits: u32| (0..bits).fold(*point, |point, _| G2::double(&point));
+    let shifted = |start: &blst_p2, bits: u32| (0..bits).fold(*start, |multiple, _| G2::double(&multiple));
     // Each variable is named for its multiple of the point in hexadecimal: `x05` is 0x05·point.
     let x05 = sum(&shifted(point, 2), point);
     let x0a = shifted(&x05, 1);
@@ -204,28 +210,38 @@ fn times_third_of_z_plus_one(point: &blst_p2) -> blst_p2 {
     let x28 = shifted(&x14, 1);
     let x46 = sum(&sum(&x28, &x14), &x0a);
     let x55 = sum(&shifted(&x28, 1), &x05);
-    // Append 0x55 six times. The shift by 7 makes the last two bytes 0xaa after the final doubling, and adding `point` gives 0xab.
-    let half = [16, 8, 8, 8, 7, 8].into_iter().fold(x46, |high, bits| sum(&shifted(&high, bits), &x55));
+    let x46_0055 = sum(&shifted(&x46, 16), &x55);
+    let x4600_5555 = sum(&shifted(&x46_0055, 8), &x55);
+    let x46_0055_5555 = sum(&shifted(&x4600_5555, 8), &x55);
+    let x4600_5555_5555 = sum(&shifted(&x46_0055_5555, 8), &x55);
+    let x23_002a_aaaa_aad5 = sum(&shifted(&x4600_5555_5555, 7), &x55);
+    // `half` is 0x2300_2aaa_aaaa_d555 times the point. Twice that factor, plus one, is (z + 1)/3.
+    let half = sum(&shifted(&x23_002a_aaaa_aad5, 8), &x55);
     sum(&shifted(&half, 1), point)
 }
 
 /// Applies the endomorphism ψ (Galbraith and Scott, 2008), which conjugates the coordinates and multiplies x and y by constants.
 fn psi(point: &blst_p2) -> blst_p2 {
     static CONSTANTS: LazyLock<[blst_fp2; 2]> = LazyLock::new(|| {
-        // Derive the two constants from a sample point P and its known image ψ(P) = −z·P.
+        // Derive the constants from a sample point. ψ multiplies a point by −Z, so the sample's image is known.
         let sample = hash_to_g2(b"any point", b"psi");
         let points = G2::to_affine(&[sample, G2::multiply(&sample, &Scalar::from_u64(Z))]);
-        let point = points[0];
+        let original = points[0];
         let image = G2::negate(&points[1]);
-        [(image.x, point.x), (image.y, point.y)]
-            .map(|(to, from)| field::multiply(&to, &field::invert(&field::conjugate(&from))))
+        // Each constant is the image's coordinate divided by the conjugate of the original coordinate.
+        let constant =
+            |to: &blst_fp2, from: &blst_fp2| field::multiply(to, &field::invert(&field::conjugate(from)));
+        [constant(&image.x, &original.x), constant(&image.y, &original.y)]
     });
     let [x, y, z] = [&point.x, &point.y, &point.z].map(field::conjugate);
     blst_p2 { x: field::multiply(&x, &CONSTANTS[0]), y: field::multiply(&y, &CONSTANTS[1]), z }
 }
 
+/// Copies `value` into `to` if `choice` is set. Runs in constant time.
 fn assign_fp_if(choice: Choice, to: &mut blst_fp, value: &blst_fp) {
-    to.l.iter_mut().zip(&value.l).for_each(|(to, limb)| to.conditional_assign(limb, choice));
+    for (old_limb, new_limb) in to.l.iter_mut().zip(&value.l) {
+        old_limb.conditional_assign(new_limb, choice);
+    }
 }
 
 /// Adds two points of G2. The formula is complete, so it also handles equal points and the identity.

@@ -5,7 +5,7 @@
 
 use std::sync::LazyLock;
 
-use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1, blst_p1_affine, blst_scalar};
+use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1_affine, blst_scalar};
 
 use super::Scalar;
 use super::points::{Curve, G1, Z, generator};
@@ -13,7 +13,7 @@ use super::points::{Curve, G1, Z, generator};
 /// The number of digits of a factor: 128 for its bits, and one for a carry.
 const PLACES: usize = 129;
 /// How many sums have their tables precomputed together. The limit keeps the tables within the processor's cache.
-const AT_ONCE: usize = 32;
+const SUMS_PER_CHUNK: usize = 32;
 
 /// A factor in windowed non-adjacent form (wNAF), with the lowest digit first.
 ///
@@ -24,7 +24,7 @@ type Digits = [i8; PLACES];
 pub(crate) fn sums<C: Curve>(term_lists: &[Vec<(C::Affine, u128)>]) -> Vec<C::Projective> {
     const WIDTH: usize = 4;
     let mut sums = Vec::with_capacity(term_lists.len());
-    for chunk in term_lists.chunks(AT_ONCE) {
+    for chunk in term_lists.chunks(SUMS_PER_CHUNK) {
         let points: Vec<_> = chunk.iter().flatten().map(|(point, _)| *point).collect();
         let multiples = odd_multiples::<C>(&points, WIDTH);
         // There is one table of odd multiples for each point, in the order of `points`.
@@ -40,19 +40,21 @@ pub(crate) fn sums<C: Curve>(term_lists: &[Vec<(C::Affine, u128)>]) -> Vec<C::Pr
     sums
 }
 
-/// The sum `factor·point + of_generator·G`, where G is the generator. The factors have full length, and the point must be in the subgroup.
+/// The unevaluated sum `factor·point + generator_factor·G`, where G is the generator. Both scalars may have 255 bits. The point must be in
+/// the subgroup.
 ///
-/// The sum is computed with the GLV method (Gallant, Lambert and Vanstone, 2001). Each factor is split into `low + high·z²`, where z is the
-/// absolute value of the curve parameter. Both halves have 128 bits, and `z²·P` is almost free: it equals `(β·x, −y)` with `β³ = 1`.
-pub(crate) struct LongSum {
+/// The sum is evaluated with the GLV method (Gallant, Lambert and Vanstone, 2001). Each scalar is split into `low + high·z²`, where z is
+/// the absolute value of the curve parameter. Both halves have only 128 bits. Multiplying a point `(x, y)` by z² is almost free: the result
+/// is `(β·x, −y)` for a constant β.
+pub(crate) struct TwoTermSum {
     pub(crate) point: blst_p1_affine,
     pub(crate) factor: Scalar,
-    pub(crate) of_generator: Scalar,
+    pub(crate) generator_factor: Scalar,
 }
 
-impl LongSum {
-    /// Evaluates many sums. A sum that equals the identity yields the default affine point.
-    pub(crate) fn values(sums: &[LongSum]) -> Vec<blst_p1_affine> {
+impl TwoTermSum {
+    /// Evaluates each sum to a point. A sum that equals the identity gives the default affine point.
+    pub(crate) fn evaluate_all(sums: &[TwoTermSum]) -> Vec<blst_p1_affine> {
         const WIDTH: usize = 5;
         /// The generator gets a wider window, which needs fewer additions but a larger table. That table is built only once.
         const GENERATOR_WIDTH: usize = 8;
@@ -60,7 +62,7 @@ impl LongSum {
             LazyLock::new(|| with_z_squared(odd_multiples::<G1>(&[generator()], GENERATOR_WIDTH)));
         const TABLE_LENGTH: usize = 1 << (WIDTH - 2);
         let mut values = Vec::with_capacity(sums.len());
-        for chunk in sums.chunks(AT_ONCE) {
+        for chunk in sums.chunks(SUMS_PER_CHUNK) {
             let points: Vec<_> = chunk.iter().map(|sum| sum.point).collect();
             // The low half of a factor multiplies P, and the high half multiplies z²·P. Each has its own table.
             let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
@@ -69,7 +71,7 @@ impl LongSum {
             for (sum, (low_table, high_table)) in chunk.iter().zip(tables) {
                 let [low, high] = halves(&sum.factor.to_blst()).map(|half| digits(half, WIDTH));
                 let [generator_low, generator_high] =
-                    halves(&sum.of_generator.to_blst()).map(|half| digits(half, GENERATOR_WIDTH));
+                    halves(&sum.generator_factor.to_blst()).map(|half| digits(half, GENERATOR_WIDTH));
                 values.push(add_up::<G1>(&[
                     (low_table, low),
                     (high_table, high),
@@ -84,14 +86,14 @@ impl LongSum {
 
 /// Returns the odd multiples P, 3·P, 5·P, … of each point, concatenated. Each point gets 2^(width−2) multiples.
 fn odd_multiples<C: Curve>(points: &[C::Affine], width: usize) -> Vec<C::Affine> {
-    let projective = |point| C::add(&C::Projective::default(), point);
-    let twice: Vec<_> = points.iter().map(|point| C::double(&projective(point))).collect();
-    let mut multiples = Vec::with_capacity(points.len() << (width - 2));
-    for (point, twice) in points.iter().zip(C::to_affine(&twice)) {
-        let mut multiple = projective(point);
+    let count_per_point: usize = 1 << (width - 2);
+    let doubles: Vec<_> = points.iter().map(|point| C::double(&C::to_projective(point))).collect();
+    let mut multiples = Vec::with_capacity(points.len() * count_per_point);
+    for (point, double) in points.iter().zip(C::to_affine(&doubles)) {
+        let mut multiple = C::to_projective(point);
         multiples.push(multiple);
-        for _ in 1..1 << (width - 2) {
-            multiple = C::add(&multiple, &twice);
+        for _ in 1..count_per_point {
+            multiple = C::add(&multiple, &double);
             multiples.push(multiple);
         }
     }
@@ -100,19 +102,21 @@ fn odd_multiples<C: Curve>(points: &[C::Affine], width: usize) -> Vec<C::Affine>
 
 /// Computes Σ factorᵢ·pointᵢ by double-and-add. Each term holds a point's table of odd multiples, and its factor's wNAF digits.
 fn add_up<C: Curve>(terms: &[(&[C::Affine], Digits)]) -> C::Projective {
-    let is_used = |place: &usize| terms.iter().any(|(_, digits)| digits[*place] != 0);
-    let places = (0..PLACES).rev().find(is_used).map_or(0, |highest| highest + 1);
-    (0..places).rev().fold(C::Projective::default(), |sum, place| {
-        let mut sum = C::double(&sum);
+    let has_nonzero_digit = |place: &usize| terms.iter().any(|(_, digits)| digits[*place] != 0);
+    let mut sum = C::Projective::default();
+    let Some(highest_place) = (0..PLACES).rfind(has_nonzero_digit) else { return sum };
+    for place in (0..=highest_place).rev() {
+        sum = C::double(&sum);
         for (table, digits) in terms {
             let digit = digits[place];
             if digit != 0 {
+                // The table holds 1·P, 3·P, 5·P, …, so the digit d is at index |d| / 2.
                 let multiple = &table[usize::from(digit.unsigned_abs()) / 2];
                 sum = C::add(&sum, &C::negate_if(digit < 0, multiple));
             }
         }
-        sum
-    })
+    }
+    sum
 }
 
 /// Converts a factor to windowed non-adjacent form (wNAF) with the given window width.
@@ -153,24 +157,27 @@ fn halves(factor: &blst_scalar) -> [u128; 2] {
     [low, high]
 }
 
-/// Returns the given points, and a second list with each point multiplied by z².
+/// Returns the given points, and a second list with each point multiplied by z². z is the absolute value of the curve parameter.
 fn with_z_squared(points: Vec<blst_p1_affine>) -> [Vec<blst_p1_affine>; 2] {
     // Multiplying by z² maps (x, y) to (β·x, −y). So β is the x-coordinate of z²·G divided by the x-coordinate of G.
     static BETA: LazyLock<blst_fp> = LazyLock::new(|| {
         let z = Scalar::from_u64(Z);
-        let point = G1::multiply(&G1::add(&blst_p1::default(), &generator()), &z.multiply(&z));
+        let z_squared = z.multiply(&z);
+        let point = G1::multiply(&G1::to_projective(&generator()), &z_squared);
         let mut inverse = blst_fp::default();
         // SAFETY: reads one field element, writes another.
         unsafe { blst_fp_inverse(&mut inverse, &generator().x) };
-        multiply(&G1::to_affine(&[point])[0].x, &inverse)
+        multiply_in_field(&G1::to_affine(&[point])[0].x, &inverse)
     });
-    let times_z_squared =
-        |point: &blst_p1_affine| blst_p1_affine { x: multiply(&point.x, &BETA), y: G1::negate(point).y };
+    let times_z_squared = |point: &blst_p1_affine| blst_p1_affine {
+        x: multiply_in_field(&point.x, &BETA),
+        y: G1::negate(point).y,
+    };
     let images = points.iter().map(times_z_squared).collect();
     [points, images]
 }
 
-fn multiply(left: &blst_fp, right: &blst_fp) -> blst_fp {
+fn multiply_in_field(left: &blst_fp, right: &blst_fp) -> blst_fp {
     let mut out = blst_fp::default();
     // SAFETY: reads two field elements, writes a third.
     unsafe { blst_fp_mul(&mut out, left, right) };
@@ -230,22 +237,26 @@ mod tests {
         let factors = long_factors();
         let point = G1::to_affine(&[times::<G1>(&generator(), &Scalar::from_u64(77))])[0];
         let pairs = || factors.iter().flat_map(|factor| factors.iter().map(move |other| (factor, other)));
-        let sums: Vec<LongSum> = pairs()
-            .map(|(factor, other)| LongSum { point, factor: factor.clone(), of_generator: other.clone() })
+        let sums: Vec<TwoTermSum> = pairs()
+            .map(|(factor, other)| TwoTermSum {
+                point,
+                factor: factor.clone(),
+                generator_factor: other.clone(),
+            })
             .collect();
-        for (value, (factor, other)) in LongSum::values(&sums).iter().zip(pairs()) {
-            let of_generator = G1::to_affine(&[times::<G1>(&generator(), other)])[0];
-            let expected = G1::add(&times::<G1>(&point, factor), &of_generator);
+        for (value, (factor, other)) in TwoTermSum::evaluate_all(&sums).iter().zip(pairs()) {
+            let generator_factor = G1::to_affine(&[times::<G1>(&generator(), other)])[0];
+            let expected = G1::add(&times::<G1>(&point, factor), &generator_factor);
             let (factor, other) = (factor.to_blst().b, other.to_blst().b);
-            assert_eq!(G1::add(&blst_p1::default(), value), expected, "{factor:?} {other:?}");
+            assert_eq!(G1::add(&Default::default(), value), expected, "{factor:?} {other:?}");
         }
-        assert!(LongSum::values(&[]).is_empty());
+        assert!(TwoTermSum::evaluate_all(&[]).is_empty());
     }
 
     #[test]
     fn a_long_sum_that_cancels_out_is_the_identity() {
-        let (factor, of_generator) = (Scalar::from_u64(5), Scalar::difference(0, 5));
-        let sum = LongSum { point: generator(), factor, of_generator };
-        assert_eq!(LongSum::values(&[sum]), [blst_p1_affine::default()]);
+        let (factor, generator_factor) = (Scalar::from_u64(5), Scalar::difference(0, 5));
+        let sum = TwoTermSum { point: generator(), factor, generator_factor };
+        assert_eq!(TwoTermSum::evaluate_all(&[sum]), [blst_p1_affine::default()]);
     }
 }

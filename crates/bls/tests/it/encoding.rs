@@ -2,7 +2,7 @@
 
 use bls::{
     Defect, Error, PartialSignature, PublicKey, SecretKey, Signature, aggregate, aggregate_partials,
-    decode_beside, fast_aggregate_verify, split,
+    decode_with_quorums, fast_aggregate_verify, split,
 };
 use sha2::{Digest, Sha256};
 
@@ -202,10 +202,10 @@ fn signatures_beside_a_quorum_s_are_decoded_as_each_alone() {
             signatures[6][0] ^= 0x20;
             let signatures: Vec<&[u8; 96]> = signatures.iter().collect();
             let alone = signatures.iter().map(|bytes| PartialSignature::from_bytes(share(number), bytes));
-            assert_eq!(decode_beside(share(number), &signatures, &quorums), alone.collect::<Vec<_>>());
+            assert_eq!(decode_with_quorums(share(number), &signatures, &quorums), alone.collect::<Vec<_>>());
         }
     }
-    assert!(decode_beside(share(1), &[], &[]).is_empty());
+    assert!(decode_with_quorums(share(1), &[], &[]).is_empty());
 }
 
 #[test]
@@ -215,6 +215,6 @@ fn an_identity_is_no_signature_even_where_it_follows() {
     let one = validator.partial(1, &root(1)).to_signature().expect("a signature");
     let twice = aggregate(&[one, one]).expect("not the identity");
     let quorum = vec![PartialSignature::new(share(1), twice), PartialSignature::new(share(2), one)];
-    let decoded = decode_beside(share(3), &[&identity()], &[quorum]);
+    let decoded = decode_with_quorums(share(3), &[&identity()], &[quorum]);
     assert_eq!(decoded, [Err(Error::Signature(Defect::Identity))]);
 }

@@ -12,7 +12,7 @@ use crate::{Error, Network, ValidatorAddresses};
 
 /// The default gas limit of builder registrations.
 pub const DEFAULT_GAS_LIMIT: u64 = 60_000_000;
-/// The smallest cluster that tolerates a failed node.
+/// The smallest cluster that keeps signing while one node is offline. Tolerating a malicious node takes four nodes.
 const MIN_NODES: u8 = 3;
 
 /// The options of a new cluster.
@@ -91,10 +91,11 @@ impl Options {
             None | Some(0) => minimum,
             Some(requested) => usize::from(requested),
         };
-        match u8::try_from(threshold) {
-            Ok(valid) if (minimum..=nodes).contains(&threshold) => Ok(valid),
-            _ => Err(Error::Threshold { threshold: threshold as u64, nodes, minimum }),
+        let out_of_range = || Error::Threshold { threshold: threshold as u64, nodes, minimum };
+        if !(minimum..=nodes).contains(&threshold) {
+            return Err(out_of_range());
         }
+        u8::try_from(threshold).map_err(|_| out_of_range())
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {

@@ -1,7 +1,9 @@
 //! Opens, renames and deletes files for a confined process. Any request may be hostile.
 //!
-//! The broker never reads a file's content. It checks each path literally, so neither a link nor `..` gains a right that the written path
-//! lacks. The confined process cannot create links. Each request goes to an idle thread, so a slow file does not delay other requests.
+//! The broker never reads a file's content. The broker looks up each path as it is written, without resolving links or `..`. So a path with
+//! a link or `..` is refused unless that very spelling has an access right. The confined process cannot create links.
+//!
+//! Each request goes to an idle thread, so a slow file does not delay other requests.
 
 use std::ffi::OsStr;
 use std::io::IoSlice;
@@ -46,8 +48,8 @@ pub fn serve(
     let workers = Workers {
         socket,
         broker: Broker { right: &right, refused: &refused },
-        all: AtomicUsize::new(1),
-        idle: AtomicUsize::new(1),
+        thread_count: AtomicUsize::new(1),
+        idle_count: AtomicUsize::new(1),
     };
     std::thread::scope(|scope| workers.work(scope));
 }
@@ -56,26 +58,29 @@ pub fn serve(
 struct Workers<'a> {
     socket: &'a OwnedFd,
     broker: Broker<'a>,
-    all: AtomicUsize,
-    idle: AtomicUsize,
+    thread_count: AtomicUsize,
+    idle_count: AtomicUsize,
 }
 
 impl Workers<'_> {
     /// Answers requests on this thread until the confined process closes the socket.
     fn work<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
         let mut buffer = vec![0; message::MAX_BYTES];
-        while let Ok((request, [answer_to, file])) = message::receive(self.socket, &mut buffer)
-            && request != Some(&[])
-        {
-            let was_last_idle_thread = self.idle.fetch_sub(1, Ordering::SeqCst) == 1;
+        while let Ok((request, [answer_to, file])) = message::receive(self.socket, &mut buffer) {
+            let is_socket_closed = request.is_some_and(<[u8]>::is_empty);
+            if is_socket_closed {
+                break;
+            }
+            let was_last_idle_thread = self.idle_count.fetch_sub(1, Ordering::SeqCst) == 1;
             if was_last_idle_thread {
                 self.add_thread(scope);
             }
             let outcome = match request {
-                Some(request) => self.broker.carry_out(request, file),
+                Some(bytes) => self.broker.carry_out(bytes, file),
+                // The request did not fit into the buffer.
                 None => Err(Errno::NAMETOOLONG),
             };
-            self.idle.fetch_add(1, Ordering::SeqCst);
+            self.idle_count.fetch_add(1, Ordering::SeqCst);
             if let Some(answer_to) = answer_to {
                 send_answer(&answer_to, outcome);
             }
@@ -86,15 +91,16 @@ impl Workers<'_> {
 
     /// Starts another worker thread, up to `MOST_THREADS`. If no thread can be started, later requests wait for a busy thread.
     fn add_thread<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
-        if self.all.fetch_add(1, Ordering::SeqCst) >= MOST_THREADS {
-            self.all.fetch_sub(1, Ordering::SeqCst);
+        // Count the new thread before it starts, so that two workers cannot both pass the limit. Undo the count if no thread starts.
+        if self.thread_count.fetch_add(1, Ordering::SeqCst) >= MOST_THREADS {
+            self.thread_count.fetch_sub(1, Ordering::SeqCst);
             return;
         }
-        self.idle.fetch_add(1, Ordering::SeqCst);
+        self.idle_count.fetch_add(1, Ordering::SeqCst);
         let thread = std::thread::Builder::new().name("files".to_owned());
         if thread.spawn_scoped(scope, move || self.work(scope)).is_err() {
-            self.idle.fetch_sub(1, Ordering::SeqCst);
-            self.all.fetch_sub(1, Ordering::SeqCst);
+            self.idle_count.fetch_sub(1, Ordering::SeqCst);
+            self.thread_count.fetch_sub(1, Ordering::SeqCst);
         }
     }
 }
@@ -119,46 +125,54 @@ struct Broker<'a> {
 impl Broker<'_> {
     /// Decodes a request, checks its access rights and performs it. Returns the new descriptor if the request opens a file or a socket.
     fn carry_out(&self, request: &[u8], file: Option<OwnedFd>) -> Result<Option<OwnedFd>, Errno> {
-        let (numbers, paths) = request.split_at_checked(12).ok_or(Errno::INVAL)?;
-        let [operation, first, second] = [0, 1, 2].map(|at| u32::from_ne_bytes(numbers.as_chunks().0[at]));
-        let mut paths = paths.splitn(2, |byte| *byte == 0);
+        // A request is the operation and two arguments, of four bytes each. Up to two paths follow, separated by a zero byte.
+        let (numbers, path_bytes) = request.split_at_checked(12).ok_or(Errno::INVAL)?;
+        let [operation, arguments @ ..] = [0, 1, 2].map(|at| u32::from_ne_bytes(numbers.as_chunks().0[at]));
+        let mut paths = path_bytes.splitn(2, |byte| *byte == 0);
         let mut next_path = |rights: &[Right]| self.permitted_path(paths.next().unwrap_or_default(), rights);
+        let mut opened = None;
         match operation {
             OPEN => {
-                let flags = OFlags::from_bits_retain(first);
-                return open(&next_path(rights_to_open(flags))?, flags, second).map(Some);
+                let [flag_bits, mode] = arguments;
+                let flags = OFlags::from_bits_retain(flag_bits);
+                opened = Some(open(&next_path(rights_to_open(flags))?, flags, mode)?);
             }
-            CONNECT => return connect(&next_path(&[Right::Connect])?).map(Some),
-            DELETE => fs::unlink(next_path(&[Right::Delete, Right::Write])?),
-            RENAME => fs::rename(next_path(&[Right::Write])?, next_path(&[Right::Write])?),
-            MAKE_DIRECTORY => fs::mkdir(next_path(&[Right::Directory])?, Mode::from_raw_mode(first & 0o777)),
-            SET_MODE => fs::fchmod(writable(file)?, Mode::from_raw_mode(first & FILE_MODES)),
+            CONNECT => opened = Some(connect(&next_path(&[Right::Connect])?)?),
+            DELETE => fs::unlink(next_path(&[Right::Delete, Right::Write])?)?,
+            RENAME => fs::rename(next_path(&[Right::Write])?, next_path(&[Right::Write])?)?,
+            MAKE_DIRECTORY => {
+                let [mode, _] = arguments;
+                fs::mkdir(next_path(&[Right::Directory])?, Mode::from_raw_mode(mode & 0o777))?;
+            }
+            SET_MODE => {
+                let [mode, _] = arguments;
+                fs::fchmod(writable(file)?, Mode::from_raw_mode(mode & FILE_MODES))?;
+            }
             SET_OWNER => {
+                let [user_id, group_id] = arguments;
                 // For `chown`, an ID of `u32::MAX` means "do not change".
                 let given = |id: u32| if id == u32::MAX { None } else { Some(id) };
-                let user = given(first).map(Uid::from_raw);
-                let group = given(second).map(Gid::from_raw);
-                match file {
-                    Some(_) => fs::fchown(writable(file)?, user, group),
-                    None => fs::chownat(
-                        fs::CWD,
-                        next_path(&[Right::Write, Right::Directory])?,
-                        user,
-                        group,
-                        fs::AtFlags::SYMLINK_NOFOLLOW,
-                    ),
+                let user = given(user_id).map(Uid::from_raw);
+                let group = given(group_id).map(Gid::from_raw);
+                if file.is_some() {
+                    fs::fchown(writable(file)?, user, group)?;
+                } else {
+                    let path = next_path(&[Right::Write, Right::Directory])?;
+                    fs::chownat(fs::CWD, path, user, group, fs::AtFlags::SYMLINK_NOFOLLOW)?;
                 }
             }
-            _ => Err(Errno::INVAL),
+            _ => return Err(Errno::INVAL),
         }
-        .map(|()| None)
+        Ok(opened)
     }
 
-    /// Returns the absolute form of `path` if the confined process has one of `rights` to it. Otherwise denies access.
-    fn permitted_path(&self, path: &[u8], rights: &[Right]) -> Result<PathBuf, Errno> {
-        let path = std::path::absolute(OsStr::from_bytes(path)).map_err(|_| Errno::NOENT)?;
-        let path: PathBuf = path.components().collect();
-        if (self.right)(&path).is_some_and(|right| rights.contains(&right)) {
+    /// Returns the absolute form of the `requested` path if the confined process has one of `rights` to that path. Otherwise denies access.
+    fn permitted_path(&self, requested: &[u8], rights: &[Right]) -> Result<PathBuf, Errno> {
+        let absolute = std::path::absolute(OsStr::from_bytes(requested)).map_err(|_| Errno::NOENT)?;
+        // Rebuilding the path from its components removes `.` and extra slashes, but keeps `..`.
+        let path: PathBuf = absolute.components().collect();
+        let granted = (self.right)(&path);
+        if granted.is_some_and(|right| rights.contains(&right)) {
             return Ok(path);
         }
         // Do not report refused connections. To resolve a host name, the C library tries several local services, and skips those that
@@ -170,13 +184,15 @@ impl Broker<'_> {
     }
 }
 
-/// Returns the rights that each allow opening a file with these flags.
+/// Returns a list of rights. Any one of these rights is enough to open a file with `flags`.
 fn rights_to_open(flags: OFlags) -> &'static [Right] {
-    if READING.contains(flags) {
+    let uses_only = |allowed: OFlags| allowed.contains(flags);
+    let is_appending = flags.contains(OFlags::WRONLY | OFlags::APPEND);
+    if uses_only(READING) {
         &[Right::Read, Right::Directory, Right::Delete, Right::Write]
-    } else if APPENDING.contains(flags) && flags.contains(OFlags::WRONLY | OFlags::APPEND) {
+    } else if is_appending && uses_only(APPENDING) {
         &[Right::Append, Right::Write]
-    } else if WRITING.contains(flags) {
+    } else if uses_only(WRITING) {
         &[Right::Write]
     } else {
         &[]

@@ -12,9 +12,9 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter, SeccompRule,
 };
 
-/// The calls that pass with any arguments.
+/// The system calls that are always allowed, whatever their arguments are.
 #[rustfmt::skip]
-const FREE: &[c_long] = &[
+const ALWAYS_ALLOWED: &[c_long] = &[
     // Operations on open files, and queries of a path's metadata.
     SYS_read, SYS_readv, SYS_pread64, SYS_write, SYS_writev, SYS_pwrite64, SYS_lseek, SYS_close, SYS_dup, SYS_dup3, SYS_pipe2, SYS_fsync,
     SYS_fdatasync, SYS_ftruncate, SYS_flock, SYS_getdents64, SYS_fstat, SYS_newfstatat, SYS_statx, SYS_statfs, SYS_fstatfs,
@@ -31,11 +31,12 @@ const FREE: &[c_long] = &[
     SYS_getegid, SYS_getrusage, SYS_sched_getaffinity, SYS_getrandom, SYS_uname, SYS_sysinfo,
 ];
 
-/// Older variants of the calls in `FREE`. arm64 does not have these variants.
+/// Older variants of the calls in `ALWAYS_ALLOWED`. arm64 does not have these variants.
 #[cfg(target_arch = "x86_64")]
-const OLDER: &[c_long] = &[SYS_stat, SYS_lstat, SYS_access, SYS_readlink, SYS_poll, SYS_epoll_wait, SYS_time];
+const ALWAYS_ALLOWED_LEGACY: &[c_long] =
+    &[SYS_stat, SYS_lstat, SYS_access, SYS_readlink, SYS_poll, SYS_epoll_wait, SYS_time];
 #[cfg(not(target_arch = "x86_64"))]
-const OLDER: &[c_long] = &[];
+const ALWAYS_ALLOWED_LEGACY: &[c_long] = &[];
 
 /// The `open` flags that can modify a file. `O_TRUNC` is included because Landlock allows it with `O_RDONLY` before Linux 6.2.
 pub(super) const CHANGING: c_int = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
@@ -57,6 +58,8 @@ const FILTER_OPTIONS: [c_int; 4] = [26, 50, 51, 52];
 type Condition = (u8, SeccompCmpOp, c_int);
 
 /// Returns the system calls that are allowed only with certain arguments. A call is allowed if it meets all conditions of one row.
+///
+/// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
         // The handler opens files read-only and relative to a directory descriptor, which this row allows. Libraries pass `AT_FDCWD`, so
@@ -67,9 +70,11 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // Allow only addresses as short as internet addresses. A Unix socket address is longer, so the handler asks the broker to connect.
-        // A short Unix address is useless, because every Unix socket of the process is already connected.
+        // The filter cannot read an address, but can limit its length. The usual Unix socket address is longer than an internet address, so
+        // that call goes to the handler, which asks the broker.
+        // An intruder could pass a short Unix address. That gains nothing, because every Unix socket of the process is already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
+        // The next two rows allow every socket option, except the `FILTER_OPTIONS` of the level `SOL_SOCKET`.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
         (SYS_setsockopt, FILTER_OPTIONS.map(|option| (2, Ne, option)).into()),
         // Allow only stream pairs, because a datagram socket could send to any address.
@@ -101,9 +106,12 @@ pub(super) fn apply() -> io::Result<()> {
     let condition = |(position, comparison, value): Condition| {
         SeccompCondition::new(position, SeccompCmpArgLen::Dword, comparison, value.cast_unsigned().into())
     };
-    let mut rules: BTreeMap<_, _> = FREE.iter().chain(OLDER).map(|call| (*call, Vec::new())).collect();
+    // A call with an empty list of rules is allowed with any arguments.
+    let mut rules: BTreeMap<_, _> =
+        ALWAYS_ALLOWED.iter().chain(ALWAYS_ALLOWED_LEGACY).map(|call| (*call, Vec::new())).collect();
     for (call, conditions) in conditional_calls() {
-        let rule = conditions.into_iter().map(condition).collect::<Result<_, _>>().and_then(SeccompRule::new);
+        let compiled: Result<Vec<_>, _> = conditions.into_iter().map(condition).collect();
+        let rule = compiled.and_then(SeccompRule::new);
         rules.entry(call).or_default().push(rule.map_err(io::Error::other)?);
     }
     install(rules, SeccompAction::Trap, SeccompAction::Allow)

@@ -23,8 +23,14 @@ use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MO
 /// The `si_code` of a signal that a seccomp filter has raised (`SYS_SECCOMP`).
 const FROM_FILTER: c_int = 1;
 
-/// The working directory, and the socket to the broker.
-static PLACES: OnceLock<(OwnedFd, OwnedFd)> = OnceLock::new();
+/// The descriptors that the signal handler needs.
+struct Descriptors {
+    working_directory: OwnedFd,
+    /// The socket to the broker.
+    broker: OwnedFd,
+}
+
+static DESCRIPTORS: OnceLock<Descriptors> = OnceLock::new();
 
 /// A bit set of the system call numbers that were refused.
 static REFUSED: [AtomicU64; 16] = [const { AtomicU64::new(0) }; 16];
@@ -39,8 +45,8 @@ struct Trap {
     call: c_int,
 }
 
-/// The numbers of the system calls that were refused since the last call of this function.
-pub fn refused_calls() -> Vec<u32> {
+/// Returns the numbers of the refused system calls, and clears the record of those calls.
+pub fn take_refused_calls() -> Vec<u32> {
     let mut calls = Vec::new();
     for (word_index, word) in (0..).zip(&REFUSED) {
         let bits = word.swap(0, Ordering::Relaxed);
@@ -55,7 +61,7 @@ pub fn refused_calls() -> Vec<u32> {
 
 /// Installs the SIGSYS handler, and unblocks that signal.
 pub(super) fn install(broker: OwnedFd, working_directory: OwnedFd) -> io::Result<()> {
-    PLACES.get_or_init(|| (working_directory, broker));
+    DESCRIPTORS.get_or_init(|| Descriptors { working_directory, broker });
     // SAFETY: all zeros is a valid value of both structures, which outlive the calls. `on_trap` has the signature that `SA_SIGINFO`
     // requires.
     let results = unsafe {
@@ -119,73 +125,97 @@ const RENAME_AT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 ///
 /// # Safety
 /// The pointers and descriptors among the arguments must be valid for the system call.
-unsafe fn emulate_call(
-    call: c_long,
-    [first, second, third, fourth]: [usize; 4],
-    mask: &mut u64,
-) -> Result<c_int, Errno> {
+unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> Result<c_int, Errno> {
     let is_cwd = |directory: usize| directory as c_int == AT_FDCWD;
     // SAFETY: the caller guarantees that a path argument points to a C string.
     let path = |pointer: usize| unsafe { CStr::from_ptr(pointer as *const _) };
     // SAFETY: the caller guarantees that a descriptor argument is valid.
-    let file = || Some(unsafe { BorrowedFd::borrow_raw(first as c_int) });
-    let forward =
-        |numbers: [usize; 2], operation, paths, file| ask_broker(operation, numbers, paths, file).map(|_| 0);
-    match call {
-        libc::SYS_openat if is_cwd(first) => open(path(second), third, fourth).map(IntoRawFd::into_raw_fd),
-        libc::SYS_unlinkat if is_cwd(first) && third as c_int == 0 => {
-            forward([0, 0], DELETE, [path(second), c""], None)
+    let file = |descriptor: usize| Some(unsafe { BorrowedFd::borrow_raw(descriptor as c_int) });
+    let is_descriptor = |argument: usize| argument as c_int >= 0;
+    let forward = |operation, numbers: [usize; 2], paths, descriptor| {
+        ask_broker(operation, numbers, paths, descriptor).map(|_| 0)
+    };
+    // A call that fails the condition of its arm is refused by the last arm.
+    match (call, arguments) {
+        (libc::SYS_openat, [directory, name, flags, mode]) if is_cwd(directory) => {
+            open(path(name), flags, mode).map(IntoRawFd::into_raw_fd)
         }
-        libc::SYS_mkdirat if is_cwd(first) => forward([third, 0], MAKE_DIRECTORY, [path(second), c""], None),
-        RENAME_AT if is_cwd(first) && is_cwd(third) => {
-            forward([0, 0], RENAME, [path(second), path(fourth)], None)
+        (libc::SYS_unlinkat, [directory, name, flags, _]) if is_cwd(directory) && flags as c_int == 0 => {
+            forward(DELETE, [0, 0], [path(name), c""], None)
         }
-        libc::SYS_fchmod if first as c_int >= 0 => forward([second, 0], SET_MODE, [c"", c""], file()),
-        libc::SYS_fchown if first as c_int >= 0 => forward([second, third], SET_OWNER, [c"", c""], file()),
-        libc::SYS_fchownat if is_cwd(first) => forward([third, fourth], SET_OWNER, [path(second), c""], None),
-        // Never let SIGSYS be blocked, or the kernel would kill the thread at its next trapped call. The C library sometimes blocks all
-        // signals.
-        libc::SYS_rt_sigprocmask => {
+        (libc::SYS_mkdirat, [directory, name, mode, _]) if is_cwd(directory) => {
+            forward(MAKE_DIRECTORY, [mode, 0], [path(name), c""], None)
+        }
+        (RENAME_AT, [old_directory, old_name, new_directory, new_name])
+            if is_cwd(old_directory) && is_cwd(new_directory) =>
+        {
+            forward(RENAME, [0, 0], [path(old_name), path(new_name)], None)
+        }
+        (libc::SYS_fchmod, [descriptor, mode, ..]) if is_descriptor(descriptor) => {
+            forward(SET_MODE, [mode, 0], [c"", c""], file(descriptor))
+        }
+        (libc::SYS_fchown, [descriptor, user, group, _]) if is_descriptor(descriptor) => {
+            forward(SET_OWNER, [user, group], [c"", c""], file(descriptor))
+        }
+        (libc::SYS_fchownat, [directory, name, user, group]) if is_cwd(directory) => {
+            forward(SET_OWNER, [user, group], [path(name), c""], None)
+        }
+        (libc::SYS_rt_sigprocmask, [how, new_set, old_set, _]) => {
             let before = *mask;
             // SAFETY: the caller guarantees that the pointer to the new signal set is null or valid.
-            let signals = unsafe { (second as *const u64).as_ref() };
-            let wanted = match (signals, first as c_int) {
-                (None, _) => before,
-                (Some(signals), libc::SIG_BLOCK) => before | signals,
-                (Some(signals), libc::SIG_UNBLOCK) => before & !signals,
-                (Some(signals), _) => *signals,
-            };
-            *mask = wanted & !(1 << (libc::SIGSYS - 1));
+            let signals = unsafe { (new_set as *const u64).as_ref() };
+            *mask = changed_signal_mask(before, how as c_int, signals.copied());
             // SAFETY: the caller guarantees that the pointer for the old signal set is null or valid.
-            if let Some(old_mask) = unsafe { (third as *mut u64).as_mut() } {
+            if let Some(old_mask) = unsafe { (old_set as *mut u64).as_mut() } {
                 *old_mask = before;
             }
             Ok(0)
         }
         // The filter cannot inspect the flags of `clone3`. On `ENOSYS`, the C library falls back to `clone`.
-        libc::SYS_clone3 => Err(Errno::NOSYS),
+        (libc::SYS_clone3, _) => Err(Errno::NOSYS),
         // The C library opens Unix sockets to resolve host names through local services.
-        libc::SYS_socket if first as c_int == libc::AF_UNIX => {
-            placeholder_socket(second).map(IntoRawFd::into_raw_fd)
+        (libc::SYS_socket, [family, kind, ..]) if family as c_int == libc::AF_UNIX => {
+            placeholder_socket(kind).map(IntoRawFd::into_raw_fd)
         }
-        libc::SYS_connect if first as c_int >= 0 && second != 0 => {
+        (libc::SYS_connect, [descriptor, pointer, length, _])
+            if is_descriptor(descriptor) && pointer != 0 =>
+        {
             // SAFETY: the caller guarantees that the address is valid for the given length.
-            let address = unsafe { std::slice::from_raw_parts(second as *const u8, third as u32 as usize) };
+            let address = unsafe { std::slice::from_raw_parts(pointer as *const u8, length as u32 as usize) };
             // SAFETY: the caller guarantees that the descriptor is valid. `ManuallyDrop` keeps the descriptor open.
-            let mut socket = ManuallyDrop::new(unsafe { OwnedFd::from_raw_fd(first as c_int) });
+            let mut socket = ManuallyDrop::new(unsafe { OwnedFd::from_raw_fd(descriptor as c_int) });
             connect(&mut socket, address).map(|()| 0)
         }
         _ => {
-            let number = call as usize % (64 * REFUSED.len());
-            REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
+            record_refusal(call);
             Err(Errno::PERM)
         }
     }
 }
 
+/// Returns the signal mask that `sigprocmask` would set, but with SIGSYS unblocked.
+///
+/// The C library sometimes blocks all signals. With SIGSYS blocked, the kernel would kill the thread at its next trapped call.
+fn changed_signal_mask(before: u64, how: c_int, given: Option<u64>) -> u64 {
+    let wanted = match (given, how) {
+        (None, _) => before,
+        (Some(signals), libc::SIG_BLOCK) => before | signals,
+        (Some(signals), libc::SIG_UNBLOCK) => before & !signals,
+        (Some(signals), _) => signals,
+    };
+    let sigsys_bit: u64 = 1 << (libc::SIGSYS - 1);
+    wanted & !sigsys_bit
+}
+
+/// Sets the call's bit in the bit set `REFUSED`. A number beyond the end of the set wraps around.
+fn record_refusal(call: c_long) {
+    let number = call as usize % (64 * REFUSED.len());
+    REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
+}
+
 /// Opens a file. A read-only open is first tried directly, and goes to the broker only if access is denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
-    let (working_directory, _) = PLACES.get().ok_or(Errno::ACCESS)?;
+    let Descriptors { working_directory, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
     if flags as c_int & CHANGING == 0 {
         match rustix::fs::openat(
             working_directory,
@@ -230,7 +260,7 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
-/// Connects with the address cut to a length that the filter allows. Restores `errno` afterwards.
+/// Shortens the address to a length that the filter allows, and then connects. Leaves `errno` unchanged.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.
@@ -238,7 +268,8 @@ fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Err
         let errno = libc::__errno_location();
         let before = *errno;
         let result = libc::connect(socket.as_raw_fd(), address.as_ptr().cast(), length);
-        let code = errno.replace(before);
+        let code = *errno;
+        *errno = before;
         if result == 0 { Ok(()) } else { Err(Errno::from_raw_os_error(code)) }
     }
 }
@@ -250,21 +281,24 @@ fn ask_broker(
     paths: [&CStr; 2],
     file: Option<BorrowedFd<'_>>,
 ) -> Result<Option<OwnedFd>, Errno> {
-    let (_, broker) = PLACES.get().ok_or(Errno::ACCESS)?;
-    let (answers, answer_to) =
+    let Descriptors { broker, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
+    // Each request has its own socket pair for the answer. One end goes to the broker with the request.
+    let (our_end, broker_end) =
         rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-    let numbers = [operation, numbers[0] as u32, numbers[1] as u32].map(u32::to_ne_bytes);
-    let parts = [numbers.as_flattened(), paths[0].to_bytes_with_nul(), paths[1].to_bytes()];
+    let header = [operation, numbers[0] as u32, numbers[1] as u32].map(u32::to_ne_bytes);
+    // The first path keeps its zero byte, which separates the two paths.
+    let parts = [header.as_flattened(), paths[0].to_bytes_with_nul(), paths[1].to_bytes()];
     let descriptors: &[BorrowedFd<'_>] = match file {
-        Some(file) => &[answer_to.as_fd(), file],
-        None => &[answer_to.as_fd()],
+        Some(file) => &[broker_end.as_fd(), file],
+        None => &[broker_end.as_fd()],
     };
     message::send(broker, &parts.map(IoSlice::new), descriptors, SendFlags::empty())?;
     // Close our copy of the broker's end, so that the wait below ends if the broker drops the request.
-    drop(answer_to);
+    drop(broker_end);
     let mut buffer = [0; 4];
-    let (code, [opened, _]) = message::receive(&answers, &mut buffer)?;
-    let code_bytes = code.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
+    let (answer, [opened, _]) = message::receive(&our_end, &mut buffer)?;
+    // The answer is an error code of exactly four bytes. Any other length is an I/O error.
+    let code_bytes = answer.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
     match i32::from_ne_bytes(code_bytes) {
         0 => Ok(opened),
         code => Err(Errno::from_raw_os_error(code)),

@@ -1,8 +1,9 @@
 //! Suspends a confined process while its parent is suspended (for example by Ctrl-Z), so that the process does not appear healthy.
 //!
-//! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. That signal also resumes a suspended process. A dedicated
-//! thread waits for the pulse. This thread must not allocate, because another thread may be waiting for the suspended broker inside
-//! `malloc`.
+//! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
+//! process if the pulse stops. The next `SIGCONT` resumes the process.
+//!
+//! That thread must not allocate. Another thread may hold the allocator's lock while it waits for the suspended broker.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -13,8 +14,9 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// The number of consecutive missed pulses after which the process suspends itself. A pause of the whole machine counts as only one miss.
-const WAITS: usize = 3;
+/// The number of consecutive missed pulses after which the process suspends itself. The thread counts timeouts and not seconds, so even a
+/// long pause of the whole machine causes only one miss.
+const MAX_MISSED_PULSES: usize = 3;
 
 /// Returns the signal set that contains only `SIGCONT`.
 fn signals() -> libc::sigset_t {
@@ -26,8 +28,9 @@ fn signals() -> libc::sigset_t {
     }
 }
 
-/// Blocks `SIGCONT`, so that a pulse stays pending until the watching thread takes it. New threads inherit the signal mask.
-pub(super) fn hold_back() -> io::Result<()> {
+/// Blocks `SIGCONT`, the parent's heartbeat. A heartbeat then stays pending until the watchdog thread takes it. New threads inherit the
+/// signal mask.
+pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &signals(), null_mut()) } {
         0 => Ok(()),
@@ -45,15 +48,18 @@ pub fn send_pulse(child: u32) {
 ///
 /// # Errors
 /// The thread cannot be started.
-pub fn stop_without_pulse() -> io::Result<()> {
+pub fn start_pulse_watchdog() -> io::Result<()> {
     let watch = || {
         let signals = signals();
         let timeout = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
-        // SAFETY: both structures outlive the call.
-        let wait_for_pulse =
-            || unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const timeout) } > 0;
+        let wait_for_pulse = || {
+            // SAFETY: both structures outlive the call.
+            let signal = unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const timeout) };
+            signal > 0
+        };
         loop {
-            if !(0..WAITS).any(|_| wait_for_pulse()) {
+            let is_parent_running = (0..MAX_MISSED_PULSES).any(|_| wait_for_pulse());
+            if !is_parent_running {
                 // SAFETY: the call touches no memory.
                 unsafe { libc::raise(libc::SIGSTOP) };
             }

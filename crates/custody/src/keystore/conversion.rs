@@ -1,10 +1,10 @@
 //! Re-encrypts the keystores of a directory in place. A crash at any point leaves either all old or all new keystores usable.
 //!
 //! ```text
-//!   1. write all into .converting, sync, decrypt again     a kill leaves the old keystores, untouched
-//!   2. rename .converting to .converted                    from here on, readers use only .converted
-//!   3. copy its files over the old ones                    after a kill, the next conversion begins with this
-//!   4. rename .converted back, and remove it
+//! 1. Write the new keystores into .converting, sync them, and test that they decrypt. A crash leaves the old keystores in use.
+//! 2. Rename .converting to .converted. From now on, Phalanx reads only the keystores in .converted.
+//! 3. Copy the new keystores over the old keystores. After a crash, the next conversion first repeats this step.
+//! 4. Rename .converted to .converting, and delete that directory.
 //! ```
 //!
 //! The directory itself is never renamed, because it may be a mount point.
@@ -19,22 +19,25 @@ use super::Protection;
 use super::definitions::OwnPassword;
 use super::directory::{KeystoreDirectory, LoadedKeystore};
 use super::files::{fault_of, in_parallel, processors, sync};
-use super::layout::{CONVERTED, Found};
+use super::layout::{CONVERTED, FoundKeystore};
 use super::passphrase::Passphrase;
 use super::writing::{Encryption, sync_all, write_keystore};
 use crate::Error;
 
-/// The subdirectory that readers ignore. It holds the new keystores while they are incomplete, and their leftovers after the conversion.
+/// The subdirectory for temporary files of a conversion. Phalanx never loads a node's keystores from this subdirectory.
 const DRAFT: &str = ".converting";
 
 /// Re-encrypts all keystores of a directory, and returns their number.
 ///
-/// With a `new` passphrase, the password files are removed. Without it, each keystore gets a password file. `old` opens the keystores that
-/// have no password file now. File names, owners and the keystores' other fields are kept. `progress` is called with the number of finished
-/// steps and the total number.
+/// If `new` is given, all keystores are encrypted under that passphrase, and the password files are removed. Otherwise each keystore gets a
+/// password file. `old` is the current passphrase, for keystores without a password file.
+///
+/// File names, owners and the keystores' other fields are kept. `progress` is called with the number of finished steps and the total number
+/// of steps.
 ///
 /// # Errors
-/// A keystore cannot be opened, the directory must not be changed, or the disk fails. Readers then see either all old or all new keystores.
+/// A keystore cannot be opened, the directory is unfit for a conversion in place, or the disk fails. After an error, Phalanx loads either
+/// all old or all new keystores.
 pub fn convert_directory(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -55,6 +58,7 @@ fn convert(
     new: Option<&Passphrase>,
     progress: impl Fn(usize, usize) + Sync,
 ) -> Result<usize, Error> {
+    // Finish an earlier conversion that was interrupted.
     install_converted(directory)?;
     let mut found = KeystoreDirectory::read_whole(directory, old)?;
     // An earlier run of the same command may have converted the keystores already, so also try the new passphrase.
@@ -67,10 +71,12 @@ fn convert(
     require_convertible(directory, &found.keystores, new)?;
     let done = AtomicUsize::new(0);
     let count = found.keystores.len();
-    let step = || progress(done.fetch_add(1, Ordering::Relaxed) + 1, 3 * count);
-    let loaded = found.decrypt_all(step)?;
+    // Each keystore is decrypted, written, and read back.
+    let total_steps = 3 * count;
+    let report_progress = || progress(done.fetch_add(1, Ordering::Relaxed) + 1, total_steps);
+    let loaded = found.decrypt_all(report_progress)?;
     let draft = directory.join(DRAFT);
-    if let Err(error) = write_draft(&draft, &found.keystores, &loaded, new, step) {
+    if let Err(error) = write_draft(&draft, &found.keystores, &loaded, new, report_progress) {
         // Ignore a failed removal, because the next conversion removes the draft too.
         let _ = fs::remove_dir_all(&draft);
         return Err(error);
@@ -96,8 +102,12 @@ fn lock(directory: &Path) -> Result<File, Error> {
 ///
 /// Refuses links, and the layouts of validator clients, which may still need the files as they are. Also refuses a new passphrase whose
 /// file is inside the directory.
-fn require_convertible(directory: &Path, keystores: &[Found], new: Option<&Passphrase>) -> Result<(), Error> {
-    let is_in_phalanx_layout = |Found { path, password, .. }: &Found| {
+fn require_convertible(
+    directory: &Path,
+    keystores: &[FoundKeystore],
+    new: Option<&Passphrase>,
+) -> Result<(), Error> {
+    let is_in_phalanx_layout = |FoundKeystore { path, password, .. }: &FoundKeystore| {
         let has_usual_password = match password {
             None => true,
             Some(OwnPassword::File(file)) => *file == path.with_extension("txt"),
@@ -106,15 +116,18 @@ fn require_convertible(directory: &Path, keystores: &[Found], new: Option<&Passp
         path.parent() == Some(directory) && !path.is_symlink() && has_usual_password
     };
     let canonical = |path: &Path| fs::canonicalize(path).ok();
-    let new_file = new.and_then(Passphrase::file).and_then(canonical);
+    let passphrase_file = new.and_then(Passphrase::file).and_then(canonical);
+    let is_passphrase_inside = match (passphrase_file, canonical(directory)) {
+        (Some(file), Some(real_directory)) => file.starts_with(real_directory),
+        _ => false,
+    };
     if keystores.is_empty() {
         Err(Error::NoKeystores { directory: directory.to_owned() })
     } else if !keystores.iter().all(is_in_phalanx_layout) {
         let why = "they are links, or in the layout of a validator client, which would not find them any more. Write new ones \
                    into another directory with --output-dir";
         Err(refusal(directory, why))
-    } else if new_file.zip(canonical(directory)).is_some_and(|(file, directory)| file.starts_with(directory))
-    {
+    } else if is_passphrase_inside {
         Err(refusal(directory, "the file of the new passphrase is among them: keep it in another place"))
     } else {
         Ok(())
@@ -124,15 +137,15 @@ fn require_convertible(directory: &Path, keystores: &[Found], new: Option<&Passp
 /// Writes the re-encrypted keystores into `draft`, and checks that they decrypt to the same secrets.
 fn write_draft(
     draft: &Path,
-    keystores: &[Found],
+    keystores: &[FoundKeystore],
     loaded: &[LoadedKeystore],
     new: Option<&Passphrase>,
-    step: impl Fn() + Sync,
+    report_progress: impl Fn() + Sync,
 ) -> Result<(), Error> {
     let encryption = Encryption::new(Protection::Pbkdf2, new).map_err(|fault| fault_of(draft, fault))?;
     fs::create_dir(draft).map_err(|error| Error::io(draft, "write", error))?;
     copy_owner(draft, &metadata(&draft.join(".."))?);
-    let written = in_parallel(keystores, processors(), |index, Found { path, keystore, .. }| {
+    let written = in_parallel(keystores, processors(), |index, FoundKeystore { path, keystore, .. }| {
         let (encrypted, password) =
             encryption.encrypt(&loaded[index].secret).map_err(|fault| fault_of(path, fault))?;
         let mut keystore = keystore.clone();
@@ -141,12 +154,13 @@ fn write_draft(
         let files =
             write_keystore(&same_name_in(path, draft), &keystore, password.as_ref(), owner.mode() & 0o777)?;
         files.iter().for_each(|file| copy_owner(file, &owner));
-        step();
+        report_progress();
         Ok(files)
     })?;
     sync_all(draft, &written.concat())?;
-    let read_back = KeystoreDirectory::read_whole(draft, new)?.decrypt_all(step)?;
-    let has_same_secrets = read_back.iter().map(|new| &new.secret).eq(loaded.iter().map(|old| &old.secret));
+    let read_back = KeystoreDirectory::read_whole(draft, new)?.decrypt_all(report_progress)?;
+    let has_same_secrets =
+        read_back.iter().map(|copy| &copy.secret).eq(loaded.iter().map(|original| &original.secret));
     if !has_same_secrets {
         return Err(refusal(
             draft,
@@ -187,6 +201,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
         }
     }
     sync(directory)?;
+    // Deleting `.converted` file by file is unsafe, because a crash would leave an incomplete set of keystores in use. So rename
+    // `.converted` in one step to the ignored draft directory, and delete the files there.
     fs::remove_dir(&draft).map_err(failed)?;
     rename(&converted, &draft)?;
     sync(directory)?;
@@ -194,9 +210,9 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     sync(directory)
 }
 
-/// Gives `path` the user and group of `owner`. Root may convert a service's keystores, and the service must still be able to read them.
+/// Gives `path` the user and group of `owner`. A service can then still read its keystores after the root user has converted them.
 fn copy_owner(path: &Path, owner: &Metadata) {
-    // Ignore a failure: only root may change a file's owner, and any other user already owns the old files.
+    // Only the root user may change a file's owner. Any other user is converting their own files, so a failure can be ignored.
     let _ = chown(path, Some(owner.uid()), Some(owner.gid()));
 }
 
@@ -213,10 +229,8 @@ fn rename(from: &Path, to: &Path) -> Result<(), Error> {
 }
 
 fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), Error> {
-    match removed {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io(path, "remove", error)),
-        _ => Ok(()),
-    }
+    let Err(error) = removed else { return Ok(()) };
+    if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(Error::io(path, "remove", error)) }
 }
 
 fn refusal(directory: &Path, why: &'static str) -> Error {

@@ -14,26 +14,30 @@ use super::{KeystoreFault, Protection};
 /// The number of leading bytes of the decryption key that form the AES key. The remaining bytes go into the checksum.
 const CIPHER_KEY_BYTES: usize = 16;
 
-/// A decryption key, with the parameters that derived it from a password. The derivation is the only slow step of opening a keystore.
+/// A decryption key that was derived from a password, and the parameters of that derivation. The derivation is the only slow step of
+/// opening a keystore.
 #[derive(Clone)]
-pub(super) struct Derived {
+pub(super) struct DerivedKey {
     pub(super) kdf: Kdf,
     pub(super) key: Key,
 }
 
-impl Derived {
-    pub(super) fn new(kdf: Kdf, password: &str) -> Result<Derived, KeystoreFault> {
-        Ok(Derived { key: kdf.derive(&normalized(password))?, kdf })
+impl DerivedKey {
+    pub(super) fn new(kdf: Kdf, password: &str) -> Result<DerivedKey, KeystoreFault> {
+        Ok(DerivedKey { key: kdf.derive(&normalized(password))?, kdf })
     }
 
     /// Derives a key from `password` with a fresh random salt.
-    pub(super) fn fresh(password: &str, protection: Protection) -> Result<Derived, KeystoreFault> {
-        Derived::new(Kdf::new(protection, random()?), password)
+    pub(super) fn fresh(password: &str, protection: Protection) -> Result<DerivedKey, KeystoreFault> {
+        DerivedKey::new(Kdf::new(protection, random()?), password)
     }
 }
 
 /// Encrypts a secret with a fresh iv.
-pub(super) fn encrypt(secret: &[u8; 32], Derived { kdf, key }: &Derived) -> Result<Crypto, KeystoreFault> {
+pub(super) fn encrypt(
+    secret: &[u8; 32],
+    DerivedKey { kdf, key }: &DerivedKey,
+) -> Result<Crypto, KeystoreFault> {
     let iv = random::<16>()?;
     let mut message = *secret;
     apply_cipher(key, &iv, &mut message);

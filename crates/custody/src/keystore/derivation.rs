@@ -92,7 +92,7 @@ impl Kdf {
                 pbkdf2::pbkdf2_hmac::<Sha256>(password, &params.salt.0, params.c, key.as_mut_slice());
             }
             Kdf::Scrypt { params, .. } => {
-                scrypt::scrypt(password, &params.salt.0, &params.checked()?, key.as_mut_slice())
+                scrypt::scrypt(password, &params.salt.0, &params.to_scrypt_params()?, key.as_mut_slice())
                     .map_err(|error| KeystoreFault::Unsupported(format!("scrypt: {error}")))?;
             }
         }
@@ -114,11 +114,11 @@ impl Scrypt {
         if self.memory_bytes() > MAX_SCRYPT_MEMORY_BYTES || self.blocks() > MAX_SCRYPT_BLOCKS {
             return Err(KeystoreFault::TooCostly(format!("scrypt with n = {n}, r = {r}, p = {p}")));
         }
-        self.checked().map(|_| ())
+        self.to_scrypt_params().map(|_| ())
     }
 
     /// Converts the parameters for the `scrypt` crate. RFC 7914 requires that n is a power of two above one, and that r and p are positive.
-    fn checked(&self) -> Result<scrypt::Params, KeystoreFault> {
+    fn to_scrypt_params(&self) -> Result<scrypt::Params, KeystoreFault> {
         let Scrypt { n, r, p, .. } = *self;
         let unsupported = || KeystoreFault::Unsupported(format!("scrypt with n = {n}, r = {r}, p = {p}"));
         if n < 2 || !n.is_power_of_two() {
@@ -154,7 +154,8 @@ impl Pbkdf2 {
 ///
 /// So a line break at the end of a password file is not part of the password.
 pub(super) fn normalized(password: &str) -> Zeroizing<Vec<u8>> {
-    // Reserved ahead, so that growing does not leave copies behind: NFKD makes a character at most 18 times as long.
+    // Allocate the full capacity now, because a growing vector would leave copies of the password in freed memory. NFKD makes a character
+    // at most 18 times as long.
     let mut bytes = Zeroizing::new(Vec::with_capacity(18 * password.len()));
     for character in password.nfkd().filter(|character| !character.is_control()) {
         bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());

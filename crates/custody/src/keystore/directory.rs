@@ -9,10 +9,10 @@ use cluster::GroupKey;
 use eth::PublicKeyBytes;
 use parking_lot::Mutex;
 
-use super::crypto::Derived;
+use super::crypto::DerivedKey;
 use super::definitions::OwnPassword;
 use super::files::{fault_of, in_parallel, processors};
-use super::layout::{self, Found};
+use super::layout::{self, FoundKeystore};
 use super::passphrase::Passphrase;
 use super::{Keystore, KeystoreFault};
 use crate::Error;
@@ -32,11 +32,11 @@ pub struct LoadedKeystore {
 
 /// The keystores of a directory, not decrypted yet.
 pub struct KeystoreDirectory {
-    pub(super) keystores: Vec<Found>,
+    pub(super) keystores: Vec<FoundKeystore>,
     /// The passphrase for the keystores that have no working password of their own.
     passphrase: Option<Passphrase>,
     /// A cache of the last password and its derived key. Keystores that were written together may share the password and the salt.
-    derived: Mutex<Option<(Passphrase, Derived)>>,
+    derived: Mutex<Option<(Passphrase, DerivedKey)>>,
 }
 
 impl KeystoreDirectory {
@@ -152,36 +152,53 @@ impl KeystoreDirectory {
     }
 
     /// Decrypts one keystore with its own password, or else with the passphrase.
-    fn decrypt(&self, found: &Found) -> Result<LoadedKeystore, Error> {
-        let Found { path, password, .. } = found;
-        let refused = |fault, password: &Passphrase| fault_of(path, with_reason(fault, password.expose()));
-        let with_own_password = |own: &OwnPassword| {
-            let password = own.read()?;
-            self.decrypt_with(found, &password).map_err(|fault| refused(fault, &password))
+    fn decrypt(&self, found: &FoundKeystore) -> Result<LoadedKeystore, Error> {
+        let secret = match &found.password {
+            Some(own_password) => {
+                // A password file may be left over from before a conversion, so also try the passphrase. If both fail, report the first
+                // error.
+                let first_try = own_password.read().and_then(|password| self.try_password(found, &password));
+                match first_try {
+                    Ok(secret) => secret,
+                    Err(first_error) => self.try_passphrase(found).map_err(|_| first_error)?,
+                }
+            }
+            None => self.try_passphrase(found)?,
         };
-        let with_passphrase = || {
-            let missing =
-                || Error::NoPassword { keystore: path.clone(), password: path.with_extension("txt") };
-            let passphrase = self.passphrase.as_ref().ok_or_else(missing)?;
-            self.decrypt_with(found, passphrase).map_err(|fault| refused(fault, passphrase))
+        Ok(LoadedKeystore { path: found.path.clone(), secret })
+    }
+
+    /// Decrypts a keystore with the directory's passphrase. Fails if there is no passphrase.
+    fn try_passphrase(&self, found: &FoundKeystore) -> Result<SecretKey, Error> {
+        let Some(passphrase) = &self.passphrase else {
+            return Err(Error::NoPassword {
+                keystore: found.path.clone(),
+                password: found.path.with_extension("txt"),
+            });
         };
-        let secret = match password {
-            // A password file may be left over from before a conversion, so also try the passphrase. If both fail, report the first error.
-            Some(own) => with_own_password(own).or_else(|error| with_passphrase().map_err(|_| error))?,
-            None => with_passphrase()?,
-        };
-        Ok(LoadedKeystore { path: path.clone(), secret })
+        self.try_password(found, passphrase)
+    }
+
+    /// Decrypts a keystore with `password`. An error names the keystore's file.
+    fn try_password(&self, found: &FoundKeystore, password: &Passphrase) -> Result<SecretKey, Error> {
+        self.decrypt_with(found, password)
+            .map_err(|fault| fault_of(&found.path, explain_wrong_password(fault, password.expose())))
     }
 
     /// Decrypts a keystore with `passphrase`. Reuses the last derived key if the password and the parameters are the same.
-    fn decrypt_with(&self, found: &Found, passphrase: &Passphrase) -> Result<SecretKey, KeystoreFault> {
+    fn decrypt_with(
+        &self,
+        found: &FoundKeystore,
+        passphrase: &Passphrase,
+    ) -> Result<SecretKey, KeystoreFault> {
         let kdf = &found.keystore.json.crypto.kdf;
         let cached = self.derived.lock().clone();
-        let derived = match cached {
-            Some((password, derived)) if derived.kdf == *kdf && password.expose() == passphrase.expose() => {
-                derived
-            }
-            _ => Derived::new(kdf.clone(), passphrase.expose())?,
+        let reusable = cached.filter(|(cached_passphrase, cached_key)| {
+            cached_key.kdf == *kdf && cached_passphrase.expose() == passphrase.expose()
+        });
+        let derived = match reusable {
+            Some((_, cached_key)) => cached_key,
+            None => DerivedKey::new(kdf.clone(), passphrase.expose())?,
         };
         let secret = found.keystore.decrypt_with(&derived);
         *self.derived.lock() = Some((passphrase.clone(), derived));
@@ -219,11 +236,11 @@ pub fn load_directory_with(
     KeystoreDirectory::read_whole(directory, passphrase)?.decrypt_all(|| {})
 }
 
-/// Works like [`load_directory_with`], but returns only the wanted keys. Unusable files and keystores that declare an unwanted key are
-/// ignored.
+/// Works like [`load_directory_with`], but returns only the wanted keys. Ignores unusable files. Does not decrypt a keystore that declares
+/// an unwanted public key.
 ///
 /// # Errors
-/// The directory cannot be read, or a keystore does not open although it declares a wanted key or no key.
+/// The directory cannot be read, or a keystore that may hold a wanted key does not open.
 pub fn load_wanted(
     directory: &Path,
     passphrase: Option<&Passphrase>,
@@ -232,18 +249,23 @@ pub fn load_wanted(
     let (mut found, _) = KeystoreDirectory::read(directory, passphrase)?;
     found.retain(&is_wanted);
     let mut loaded = found.decrypt_all(|| {})?;
-    loaded.retain(|loaded| is_wanted(&PublicKeyBytes(loaded.secret.public_key().to_bytes())));
+    // A keystore need not declare its public key, so check the decrypted keys too.
+    loaded.retain(|keystore| is_wanted(&PublicKeyBytes(keystore.secret.public_key().to_bytes())));
     Ok(loaded)
 }
 
 /// Refines a `WrongPassword` fault if the password is empty, or begins or ends with whitespace.
-fn with_reason(fault: KeystoreFault, password: &str) -> KeystoreFault {
-    let password = password.trim_matches(char::is_control);
-    match fault {
-        KeystoreFault::WrongPassword if password.is_empty() => KeystoreFault::NoPassword,
-        KeystoreFault::WrongPassword if password.trim() != password => KeystoreFault::WrongPasswordWithSpace,
-        fault => fault,
+fn explain_wrong_password(fault: KeystoreFault, password: &str) -> KeystoreFault {
+    if !matches!(fault, KeystoreFault::WrongPassword) {
+        return fault;
     }
+    // Decryption ignores control characters, such as a final line break.
+    let effective = password.trim_matches(char::is_control);
+    if effective.is_empty() {
+        return KeystoreFault::NoPassword;
+    }
+    let has_outer_whitespace = effective.trim() != effective;
+    if has_outer_whitespace { KeystoreFault::WrongPasswordWithSpace } else { fault }
 }
 
 #[cfg(test)]
@@ -260,7 +282,7 @@ mod tests {
         // This one takes a little more than 256 MiB.
         heavy.json.crypto.kdf = Kdf::new(Protection::Scrypt, [0; 32]);
         let threads = |keystores: &[&Keystore]| {
-            let keystores = keystores.iter().map(|keystore| Found {
+            let keystores = keystores.iter().map(|keystore| FoundKeystore {
                 path: PathBuf::new(),
                 keystore: Keystore::clone(keystore),
                 password: None,

@@ -26,14 +26,15 @@ use crate::Error;
 /// subdirectory.
 pub(super) const CONVERTED: &str = ".converted";
 
-/// The maximum depth of the search. A validator client's data directory has its keystores three levels down.
+/// The maximum depth of the search. The keystores lie up to three levels below a validator client's data directory, and the limit allows
+/// one level more.
 const MAX_DEPTH: usize = 4;
 
 /// The maximum number of directory entries that the search examines.
 const MAX_ENTRIES: usize = 100_000;
 
 /// Files of validator clients that are named like keystores, but hold a withdrawal key or the address of a remote signer.
-const OTHER_KEYS: [&str; 2] = ["withdrawal-keystore.json", "remote_keystore.json"];
+const NOT_SIGNING_KEYSTORES: [&str; 2] = ["withdrawal-keystore.json", "remote_keystore.json"];
 
 /// The subdirectories in which validator clients keep their keystores. Other subdirectories are skipped, because they may hold retired
 /// keys.
@@ -42,63 +43,74 @@ const DIRECTORIES: [&str; 7] =
 
 /// A keystore with its path and the location of its password.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct FoundKeystore {
     pub(super) path: PathBuf,
     pub(super) keystore: Keystore,
     pub(super) password: Option<OwnPassword>,
 }
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
-pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> {
+pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
+    // While a conversion replaces the keystores, only its subdirectory has a complete set.
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
     // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not
     // sign.
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
-    let is_searched = paths.is_empty();
+    let uses_client_layout = paths.is_empty();
     let mut found = Vec::new();
     let mut broken = Vec::new();
-    if is_searched {
+    if uses_client_layout {
         paths = search(root, &mut broken)?;
     }
     let mut definition_files: Vec<PathBuf> =
         paths.extract_if(.., |path| name(path) == definitions::NAME).collect();
     let definitions_in_root = root.join(definitions::NAME);
-    if !is_searched && definitions_in_root.is_file() {
+    if !uses_client_layout && definitions_in_root.is_file() {
         definition_files.push(definitions_in_root);
     }
-    let mut defined = BTreeMap::new();
-    let mut disabled = BTreeSet::new();
-    for path in definition_files {
-        match definitions::read(&path, &mut disabled) {
-            Ok(passwords) => defined.extend(passwords),
-            // Only warn, because the definitions may not be needed. A keystore without a password reports its own error later.
-            Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
-        }
-    }
+    let (defined_passwords, disabled) = read_definitions(&definition_files);
     paths.sort_by_cached_key(|path| (numbers_of(path), path.clone()));
     for path in paths {
         let bytes = read_limited(&path, MAX_JSON_BYTES);
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
-            Ok(keystore)
-                if is_searched && keystore.public_key().is_some_and(|key| disabled.contains(&key)) =>
-            {
-                broken.push(Error::Disabled { path });
-            }
             Ok(keystore) => {
-                let password = password_of(root, &path, keystore.public_key(), &defined);
-                found.push(Found { path, keystore, password });
+                let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
+                if uses_client_layout && is_disabled {
+                    broken.push(Error::Disabled { path });
+                    continue;
+                }
+                let password = password_of(root, &path, keystore.public_key(), &defined_passwords);
+                found.push(FoundKeystore { path, keystore, password });
             }
-            Err(error) if name(&path).contains("keystore") || is_named_by_key(&path) => broken.push(error),
-            // Ignore other JSON files, such as deposit data, settings and signing histories.
-            Err(_) => {}
+            Err(error) => {
+                // Ignore other JSON files, such as deposit data, settings and signing histories.
+                let is_named_like_keystore = name(&path).contains("keystore") || is_named_by_key(&path);
+                if is_named_like_keystore {
+                    broken.push(error);
+                }
+            }
         }
     }
-    if is_searched {
+    if uses_client_layout {
         found = without_copies(found);
     }
     Ok((found, broken))
+}
+
+/// Reads Lighthouse's validator definitions. Returns the passwords by public key, and the keys of the disabled validators.
+fn read_definitions(files: &[PathBuf]) -> (BTreeMap<PublicKeyBytes, OwnPassword>, BTreeSet<PublicKeyBytes>) {
+    let mut defined_passwords = BTreeMap::new();
+    let mut disabled = BTreeSet::new();
+    for path in files {
+        match definitions::read(path, &mut disabled) {
+            Ok(passwords) => defined_passwords.extend(passwords),
+            // Only warn, because the definitions may not be needed. A keystore without a password reports its own error later.
+            Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
+        }
+    }
+    (defined_passwords, disabled)
 }
 
 /// Returns all files below `root` that may be keystores or Lighthouse definitions. Follows links, but enters each directory only once.
@@ -113,11 +125,13 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         if !is_first_visit {
             continue;
         }
+        // Read one entry more than the limit allows, to detect that the limit is exceeded.
         let paths = match entries(&directory, remaining_entries + 1) {
-            // A mounted disk has a `lost+found` directory that only root can read.
-            Err(_) if name(&directory) == "lost+found" => continue,
             Err(error) => {
-                unreadable.push(error);
+                // A mounted disk has a `lost+found` directory that only the root user can read.
+                if name(&directory) != "lost+found" {
+                    unreadable.push(error);
+                }
                 continue;
             }
             Ok(paths) => paths,
@@ -126,9 +140,9 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         remaining_entries = remaining_entries.checked_sub(paths.len()).ok_or_else(too_many)?;
         for path in paths.into_iter().filter(|path| !name(path).starts_with('.')) {
             let is_wanted = name(&path).ends_with(".json") || name(&path) == definitions::NAME;
-            if path.is_dir() && depth < MAX_DEPTH && is_of_client(root, &path) {
+            if path.is_dir() && depth < MAX_DEPTH && may_hold_client_keystores(root, &path) {
                 queue.push_back((path, depth + 1));
-            } else if is_wanted && path.is_file() && !OTHER_KEYS.contains(&name(&path)) {
+            } else if is_wanted && path.is_file() && !NOT_SIGNING_KEYSTORES.contains(&name(&path)) {
                 files.push(path);
             }
         }
@@ -137,12 +151,14 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
 }
 
 /// Whether a validator client may keep keystores in `directory`.
-fn is_of_client(root: &Path, directory: &Path) -> bool {
+fn may_hold_client_keystores(root: &Path, directory: &Path) -> bool {
     // Teku loads everything below its `keys` directory, which has a sibling called `passwords`.
     let is_teku_keys =
         |ancestor: &Path| name(ancestor) == "keys" && ancestor.with_file_name("passwords").is_dir();
+    // Several clients name each keystore's directory after its public key.
+    let is_named_after_key = name(directory).starts_with("0x");
     DIRECTORIES.contains(&name(directory))
-        || name(directory).starts_with("0x")
+        || is_named_after_key
         || directory.ancestors().take_while(|ancestor| ancestor.starts_with(root)).any(is_teku_keys)
 }
 
@@ -156,10 +172,10 @@ fn entries(directory: &Path, most: usize) -> Result<Vec<PathBuf>, Error> {
 
 /// Keeps one keystore per public key, because a validator client keeps copies of imported keystores. Prefers the first keystore that has a
 /// password.
-fn without_copies(found: Vec<Found>) -> Vec<Found> {
-    let with_password = found.iter().filter(|found| found.password.is_some());
+fn without_copies(found: Vec<FoundKeystore>) -> Vec<FoundKeystore> {
+    let with_password = found.iter().filter(|candidate| candidate.password.is_some());
     let keys_with_password: BTreeSet<_> =
-        with_password.filter_map(|found| found.keystore.public_key()).collect();
+        with_password.filter_map(|candidate| candidate.keystore.public_key()).collect();
     let mut seen = BTreeSet::new();
     let mut kept = Vec::new();
     for candidate in found {
@@ -180,15 +196,18 @@ fn password_of(
     root: &Path,
     keystore: &Path,
     key: Option<PublicKeyBytes>,
-    defined: &BTreeMap<PublicKeyBytes, OwnPassword>,
+    defined_passwords: &BTreeMap<PublicKeyBytes, OwnPassword>,
 ) -> Option<OwnPassword> {
     let beside = keystore.with_extension("txt");
     // An unreadable password file still counts as present. The error is reported when the password is needed.
-    let is_missing = fs::metadata(&beside).is_err_and(|error| error.kind() == ErrorKind::NotFound);
-    if !is_missing {
+    let is_present = match fs::metadata(&beside) {
+        Ok(_) => true,
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    };
+    if is_present {
         return Some(OwnPassword::File(beside));
     }
-    if let Some(password) = key.and_then(|key| defined.get(&key)) {
+    if let Some(password) = key.and_then(|key| defined_passwords.get(&key)) {
         return Some(password.clone());
     }
     let mut directories = keystore.ancestors().skip(1).take_while(|directory| directory.starts_with(root));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use super::crypto::{Derived, random};
+use super::crypto::{DerivedKey, random};
 use super::derivation::{Kdf, Key, normalized};
 use super::files::read_limited;
 use super::{KeystoreFault, Protection};
@@ -72,7 +72,7 @@ impl Passphrase {
 
     /// Derives a key from the passphrase with scrypt, to encrypt secrets other than keystores.
     pub(crate) fn stretched(&self, salt: [u8; 32]) -> Key {
-        let derived = Derived::new(Kdf::new(Protection::Scrypt, salt), &self.text);
+        let derived = DerivedKey::new(Kdf::new(Protection::Scrypt, salt), &self.text);
         derived.expect("these parameters are valid").key
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bls::SecretKey;
 
-use super::crypto::Derived;
+use super::crypto::DerivedKey;
 use super::files::{fault_of, in_parallel, processors, sync, write_once};
 use super::passphrase::Passphrase;
 use super::{Keystore, KeystoreFault, Protection};
@@ -18,11 +18,11 @@ const SYNCS_AT_ONCE: usize = 32;
 pub(super) enum Encryption {
     /// All keystores use the passphrase and one salt, so one costly key derivation opens them all. Separate salts would not slow an
     /// attacker, who needs only one keystore to test a guess.
-    Passphrase(Derived),
+    Passphrase(DerivedKey),
     /// Each keystore has its own random password.
     OwnPasswords(Protection),
     /// All keystores share one random password, and each has a copy of that password beside it.
-    SharedPassword(Derived, Passphrase),
+    SharedPassword(DerivedKey, Passphrase),
 }
 
 impl Encryption {
@@ -30,19 +30,28 @@ impl Encryption {
         protection: Protection,
         passphrase: Option<&Passphrase>,
     ) -> Result<Encryption, KeystoreFault> {
-        let Some(passphrase) = passphrase else {
-            if protection != Protection::Pbkdf2Together {
-                return Ok(Encryption::OwnPasswords(protection));
-            }
+        if let Some(shared_passphrase) = passphrase {
+            return Encryption::under_passphrase(shared_passphrase, protection);
+        }
+        if protection == Protection::Pbkdf2Together {
+            // All keystores share one random password, so one key derivation opens them all.
             let password = Passphrase::random()?;
-            return Ok(Encryption::SharedPassword(Derived::fresh(password.expose(), protection)?, password));
-        };
+            return Ok(Encryption::SharedPassword(
+                DerivedKey::fresh(password.expose(), protection)?,
+                password,
+            ));
+        }
+        Ok(Encryption::OwnPasswords(protection))
+    }
+
+    /// Derives the one key that encrypts all keystores under `passphrase`. Refuses an empty passphrase.
+    fn under_passphrase(passphrase: &Passphrase, requested: Protection) -> Result<Encryption, KeystoreFault> {
         if passphrase.length() == 0 {
             return Err(KeystoreFault::NoPassword);
         }
         // A passphrase chosen by a person may be weak, so use scrypt instead of the cheaper PBKDF2.
-        let protection = if protection == Protection::Insecure { protection } else { Protection::Scrypt };
-        Derived::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
+        let protection = if requested == Protection::Insecure { requested } else { Protection::Scrypt };
+        DerivedKey::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
     }
 
     /// Encrypts a secret. Returns the keystore, and the password to store beside it unless the passphrase is used.
@@ -69,7 +78,7 @@ impl Encryption {
 /// # Errors
 /// A file already exists or cannot be written, or the system gives no random bytes. The caller must then remove the incomplete directory.
 pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Protection) -> Result<(), Error> {
-    write_directory_unless(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
+    write_directory_unless_stopped(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
 }
 
 /// Works like [`write_directory`], but stops early if `is_stopped` is set. Returns false in that case, and leaves the directory incomplete.
@@ -78,7 +87,7 @@ pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Prot
 ///
 /// # Errors
 /// As [`write_directory`], or the passphrase is empty.
-pub fn write_directory_unless(
+pub fn write_directory_unless_stopped(
     directory: &Path,
     secrets: &[SecretKey],
     protection: Protection,
@@ -86,6 +95,7 @@ pub fn write_directory_unless(
     is_stopped: &AtomicBool,
 ) -> Result<bool, Error> {
     let encryption = Encryption::new(protection, passphrase).map_err(|fault| fault_of(directory, fault))?;
+    // Each scrypt derivation takes 256 MiB, so run at most four at once.
     let memory_limited_threads = if protection == Protection::Scrypt { 4 } else { usize::MAX };
     let written = in_parallel(secrets, processors().min(memory_limited_threads), |index, secret| {
         if is_stopped.load(Ordering::Relaxed) {
@@ -96,8 +106,10 @@ pub fn write_directory_unless(
         let (keystore, password) = encryption.encrypt(secret).map_err(|fault| fault_of(&path, fault))?;
         write_keystore(&path, &keystore, password.as_ref(), 0o444).map(Some)
     })?;
-    let Some(written) = written.into_iter().collect::<Option<Vec<_>>>() else { return Ok(false) };
-    sync_all(directory, &written.concat())?;
+    // A keystore that was skipped because of the stop has `None` in place of its files.
+    let if_complete: Option<Vec<_>> = written.into_iter().collect();
+    let Some(files) = if_complete else { return Ok(false) };
+    sync_all(directory, &files.concat())?;
     Ok(true)
 }
 
@@ -108,9 +120,11 @@ pub(super) fn write_keystore(
     password: Option<&Passphrase>,
     mode: u32,
 ) -> Result<Vec<PathBuf>, Error> {
-    // A keystore under a passphrase must not be world-readable, because any reader could try to guess the passphrase.
-    let mode = if password.is_none() && mode & 0o004 != 0 { mode & 0o700 } else { mode };
-    write_once(path, keystore.to_json().as_bytes(), mode)?;
+    let is_under_passphrase = password.is_none();
+    let is_world_readable = mode & 0o004 != 0;
+    // Any reader could try to guess the passphrase. So such a keystore keeps only its owner's permissions.
+    let safe_mode = if is_under_passphrase && is_world_readable { mode & 0o700 } else { mode };
+    write_once(path, keystore.to_json().as_bytes(), safe_mode)?;
     let Some(password) = password else { return Ok(vec![path.to_owned()]) };
     let beside = path.with_extension("txt");
     write_once(&beside, password.expose().as_bytes(), 0o400)?;

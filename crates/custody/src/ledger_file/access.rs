@@ -106,6 +106,7 @@ fn read_log(path: &Path) -> Result<Vec<u8>, Error> {
     }
 }
 
+/// Refuses a damaged write-ahead log. Returns whether the log has any frames.
 fn examine_log(path: &Path, log: &[u8]) -> Result<bool, Error> {
     let what = match wal::examine(log) {
         Wal::Empty => return Ok(false),

@@ -6,10 +6,13 @@ use slashing::{Handover, HandoverChange};
 
 use super::State;
 use super::digest::{Digest, Row};
-use super::schema::{CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, rust_number, sql_number, version_of};
+use super::schema::{
+    CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, from_sql_number, sql_number, version_of,
+};
 
-/// Reads the promised handover, if there is a promise, and adds its row to `digest`.
+/// Reads the ledger's promise to sign nothing after a last epoch, if there is such a promise. Includes the promise's row in `digest`.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
+    // Only a ledger with a promise has this schema version. The promise is in the table `turn`.
     if version_of(connection)? != HANDOVER_VERSION {
         return Ok(None);
     }
@@ -19,13 +22,13 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
         })?;
     digest.toggle(Row::Handover { last_epoch, slots_per_epoch });
     Ok(Some(Handover {
-        last_epoch: Epoch(rust_number(last_epoch)),
-        slots_per_epoch: rust_number(slots_per_epoch),
+        last_epoch: Epoch(from_sql_number(last_epoch)),
+        slots_per_epoch: from_sql_number(slots_per_epoch),
     }))
 }
 
 impl State<'_> {
-    /// Replaces the handover in the file.
+    /// Stores or withdraws the ledger's promise to sign nothing after a last epoch. The promise is the only row of the table `turn`.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

@@ -24,7 +24,7 @@ const CHECKPOINT_PAGES: u32 = 16_384;
 
 pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
     let lock = Lock::take(path)?;
-    require_room(path)?;
+    require_no_ledger_files(path)?;
     let draft = beside(path, ".new");
     remove_leftovers(&draft)?;
     write_empty(&draft, owner)?;
@@ -33,7 +33,8 @@ pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
     open_locked(path, Some(owner), lock)
 }
 
-pub(super) fn require_room(path: &Path) -> Result<(), Error> {
+/// Fails if a ledger or a write-ahead log already exists at `path`.
+pub(super) fn require_no_ledger_files(path: &Path) -> Result<(), Error> {
     if path.symlink_metadata().is_ok() {
         return Err(Error::LedgerExists { path: path.to_owned() });
     }
@@ -65,7 +66,7 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
         connection.pragma_update(None, "cell_size_check", true)?;
         Ok(connection)
     };
-    let connection = in_memory().map_err(|error| refusal(path, error))?;
+    let connection = in_memory().map_err(|error| ledger_error(path, error))?;
     let (store, contents) = read(path, connection, has_log, None)?;
     if let Some(owner) = owner {
         // This call fails if the ledger belongs to another owner.
@@ -77,30 +78,35 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
 pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
     // Find the ledger before taking its lock, so that no lock file is created for a missing ledger.
     let path = &find(path)?;
-    match Lock::take(path) {
-        Err(Error::Io { cause, .. }) if owner.is_none() && cause.kind() == ErrorKind::ReadOnlyFilesystem => {
-            open_to_read(path)
-        }
-        lock => open_locked(path, owner, lock?),
+    let lock_result = Lock::take(path);
+    let is_disk_read_only =
+        matches!(&lock_result, Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::ReadOnlyFilesystem);
+    // Without an owner, the caller only exports or shows the ledger. That also works on a read-only disk.
+    if is_disk_read_only && owner.is_none() {
+        return open_to_read(path);
     }
+    let file_lock = lock_result?;
+    open_locked(path, owner, file_lock)
 }
 
-fn open_locked(path: &Path, owner: Option<&Owner>, lock: Lock) -> Result<SqliteStore, Error> {
+/// Checks the ledger and opens it for writing. Without an `owner`, the ledger keeps the cluster lock hash that it has.
+fn open_locked(path: &Path, owner: Option<&Owner>, file_lock: Lock) -> Result<SqliteStore, Error> {
     let has_log = access::examine(path)?;
     let connection =
-        connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(|error| refusal(path, error))?;
-    let (mut store, contents) = read(path, connection, has_log, Some(lock))?;
+        connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(|error| ledger_error(path, error))?;
+    let (mut store, contents) = read(path, connection, has_log, Some(file_lock))?;
     // All checks come before the first write, so a refused file stays unchanged.
     match owner {
-        Some(owner) => store.adopt(owner, contents)?,
-        None => store.begin(store.lock_hash, contents)?,
+        Some(owner) => store.prepare_for_owner(owner, contents)?,
+        None => store.prepare_for_commits(store.lock_hash, contents)?,
     }
     Ok(store)
 }
 
 /// Opens a ledger on a read-only disk. Fails unless the ledger was closed cleanly.
 fn open_to_read(path: &Path) -> Result<SqliteStore, Error> {
-    if access::examine(path)? {
+    let has_log = access::examine(path)?;
+    if has_log {
         return Err(Error::LedgerNotClosed { path: path.to_owned() });
     }
     // SQLite accepts `immutable` only in a URI.
@@ -108,8 +114,9 @@ fn open_to_read(path: &Path) -> Result<SqliteStore, Error> {
     let address = format!("file:{}?immutable=1", escape(&path.to_string_lossy()));
     let flags =
         OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(address, flags).map_err(|error| refusal(path, error))?;
-    let (mut store, contents) = read(path, connection, false, None)?;
+    let connection =
+        Connection::open_with_flags(address, flags).map_err(|error| ledger_error(path, error))?;
+    let (mut store, contents) = read(path, connection, has_log, None)?;
     store.contents = Some(contents);
     Ok(store)
 }
@@ -122,8 +129,9 @@ fn read(
     lock: Option<Lock>,
 ) -> Result<(SqliteStore, Contents), Error> {
     examine_database(path, &connection)?;
-    let header = Header::read(&connection).map_err(|error| refusal(path, error))?;
-    // An open ledger has its latest records in the write-ahead log. Without that log, the node could sign a slashable message.
+    let header = Header::read(&connection).map_err(|error| ledger_error(path, error))?;
+    // The in-use mark means that the ledger was not closed cleanly. Its latest records are then in the write-ahead log. Without those
+    // records, the node could sign a slashable message.
     if header.is_in_use && !has_log {
         return Err(Error::LedgerLogMissing { path: path.to_owned() });
     }
@@ -169,11 +177,11 @@ fn examine_database(path: &Path, connection: &Connection) -> Result<(), Error> {
     let corrupt = |what: String| Error::LedgerCorrupt { path: path.to_owned(), what };
     let verdict = connection
         .pragma_query_value(None, "integrity_check", |row| row.get::<_, String>(0))
-        .map_err(|error| refusal(path, error))?;
+        .map_err(|error| ledger_error(path, error))?;
     if verdict != "ok" {
         return Err(corrupt(verdict));
     }
-    match version_of(connection).map_err(|error| refusal(path, error))? {
+    match version_of(connection).map_err(|error| ledger_error(path, error))? {
         SCHEMA_VERSION | HANDOVER_VERSION => Ok(()),
         found => Err(Error::UnknownSchema { path: path.to_owned(), found, known: HANDOVER_VERSION }),
     }
@@ -212,11 +220,12 @@ impl SqliteStore {
         let owned: BTreeSet<GroupKey> = owner.validators.iter().copied().collect();
         let is_new = |key: &&GroupKey| !self.validators.contains_key(key);
         let added: Vec<GroupKey> = owned.iter().filter(is_new).copied().collect();
-        if !self.validators.is_empty() && added.len() == owned.len() {
+        let has_no_common_validator = added.len() == owned.len();
+        if !self.validators.is_empty() && has_no_common_validator {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // A ledger with a promised handover cannot move to another lock. Dropping the promise would let the old shares sign again, and
-        // keeping the promise would stop the new shares.
+        // A handover is the ledger's promise to sign nothing after a last epoch. Such a ledger cannot move to another cluster lock.
+        // Dropping the promise would let the old shares sign again, and keeping the promise would stop the new shares.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -229,18 +238,19 @@ impl SqliteStore {
         Ok(added)
     }
 
-    /// Records the owner's new lock and validators.
-    fn adopt(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
+    /// Checks that the ledger belongs to `owner`. Then stores the owner's cluster lock hash and new validators, and prepares the file for
+    /// commits.
+    fn prepare_for_owner(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
         self.added = self.new_validators_of(owner)?;
         self.previous_lock = if self.lock_hash == owner.lock_hash { None } else { Some(self.lock_hash) };
-        self.begin(owner.lock_hash, contents)
+        self.prepare_for_commits(owner.lock_hash, contents)
     }
 
-    /// Makes the contents that were read durable, records the owner, and prepares the file so that each commit needs only one sync.
-    fn begin(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // The checkpoint syncs whatever an earlier process wrote but failed to sync. Clear the in-use mark first, because a set mark with
-        // an empty log would look like a lost log.
+    /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
+    fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
+        // The checkpoint below empties the log. A set in-use mark with an empty log would look like a lost log, so clear the mark first.
         self.mark_in_use(false)?;
+        // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
         self.record_owner(lock_hash)?;
         self.mark_in_use(true)?;
@@ -265,8 +275,9 @@ impl SqliteStore {
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
-        let deletes_log = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false);
-        deletes_log.map(|_| ()).map_err(|error| StoreError::caused("cannot close the log", error))
+        // Turning this option off lets SQLite delete the log when the connection closes.
+        let result = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false);
+        result.map(|_| ()).map_err(|error| StoreError::caused("cannot close the log", error))
     }
 
     fn mark_in_use(&mut self, is_in_use: bool) -> Result<(), StoreError> {
@@ -275,17 +286,16 @@ impl SqliteStore {
         })
     }
 
+    /// Stores the hash of the cluster lock, and the validators that are new to the ledger.
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
-        let network = self.genesis_validators_root;
-        let old = self.lock_hash;
+        let root = self.genesis_validators_root;
+        let old_lock_hash = self.lock_hash;
         let added = self.added.clone();
         self.change(|connection, state| {
-            // Replace the header row in the digest: toggle the old row out, and the new row in.
-            for hash in [old, lock_hash] {
-                let genesis_validators_root = network.as_bytes();
-                let lock_hash = hash.as_bytes();
-                state.digest.toggle(Row::Header { genesis_validators_root, lock_hash });
-            }
+            let genesis_validators_root = root.as_bytes();
+            // The first toggle removes the old header row from the digest. The second toggle adds the new row.
+            state.digest.toggle(Row::Header { genesis_validators_root, lock_hash: old_lock_hash.as_bytes() });
+            state.digest.toggle(Row::Header { genesis_validators_root, lock_hash: lock_hash.as_bytes() });
             connection.execute("UPDATE ledger SET lock_hash = ?1", [lock_hash.as_bytes()])?;
             added.iter().try_for_each(|key| state.add_validator(connection, *key))
         })?;
@@ -309,7 +319,7 @@ fn checkpoint(connection: &Connection, mode: &str) -> rusqlite::Result<()> {
 }
 
 fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
-    let failed = |error| refusal(draft, error);
+    let failed = |error| ledger_error(draft, error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
     let connection = connect(draft, flags).map_err(failed)?;
     let mut digest = Digest::default();
@@ -359,7 +369,7 @@ fn restrict_to_owner(file: &File) -> std::io::Result<()> {
 }
 
 /// Converts an SQLite error into an error with advice for the operator.
-pub(super) fn refusal(path: &Path, error: rusqlite::Error) -> Error {
+pub(super) fn ledger_error(path: &Path, error: rusqlite::Error) -> Error {
     let path = path.to_owned();
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => Error::LedgerInUse { path },

@@ -9,7 +9,7 @@ use slashing::{Contents, Floor, Record, Signable};
 use super::SqliteStore;
 use super::digest::{Digest, Row};
 use super::handover;
-use super::schema::{floor_of, floors_of, root_of, rust_number};
+use super::schema::{floor_from_columns, floor_to_columns, from_sql_number, root_of};
 use crate::Error;
 
 /// A validator's row.
@@ -20,9 +20,10 @@ pub(super) struct Validator {
 }
 
 impl Validator {
+    /// Returns the validator's row as the digest hashes it. The row includes the *floor*, the lower bound below which nothing is signed.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
-        // The conversion cannot fail, because `set_floor` has already refused numbers that do not fit.
-        let floors = floors_of(&self.floor).unwrap_or_default();
+        // The default is never used, because `set_floor` has already refused numbers that do not fit into a column.
+        let floors = floor_to_columns(&self.floor).unwrap_or_default();
         Row::Validator { id: self.id, group_key: key.0.as_bytes(), floors }
     }
 }
@@ -31,7 +32,7 @@ impl SqliteStore {
     /// Reads the whole file and compares it with its digest.
     pub(super) fn read_all(&mut self) -> Result<Contents, Error> {
         let (contents, validators, digest) =
-            self.read_rows().map_err(|error| super::open::refusal(&self.path, error))?;
+            self.read_rows().map_err(|error| super::open::ledger_error(&self.path, error))?;
         if digest != self.digest {
             return Err(self.corrupt("its records do not match its own checksum".to_owned()));
         }
@@ -61,15 +62,16 @@ impl SqliteStore {
         Ok((Contents { genesis_validators_root, validators: floors, records, handover }, validators, digest))
     }
 
+    /// Reads each validator with its *floor*, the lower bound below which nothing is signed. Includes the rows in `digest`.
     fn read_validators(&self, digest: &mut Digest) -> rusqlite::Result<BTreeMap<GroupKey, Validator>> {
-        let all = "SELECT id, group_key, floor_source, floor_target, floor_slot FROM validators";
-        let mut statement = self.connection.prepare(all)?;
+        let query = "SELECT id, group_key, floor_source, floor_target, floor_slot FROM validators";
+        let mut statement = self.connection.prepare(query)?;
         let mut rows = statement.query([])?;
         let mut validators = BTreeMap::new();
         while let Some(row) = rows.next()? {
             let key = GroupKey(PublicKeyBytes(row.get(1)?));
             let floors = [row.get(2)?, row.get(3)?, row.get(4)?];
-            let validator = Validator { id: row.get(0)?, floor: floor_of(floors) };
+            let validator = Validator { id: row.get(0)?, floor: floor_from_columns(floors) };
             digest.toggle(Row::Validator { id: validator.id, group_key: key.0.as_bytes(), floors });
             validators.insert(key, validator);
         }
@@ -81,9 +83,9 @@ impl SqliteStore {
         digest: &mut Digest,
         key_of: &BTreeMap<i64, GroupKey>,
     ) -> rusqlite::Result<Vec<(GroupKey, Record)>> {
-        let all =
+        let query =
             "SELECT id, validator, source_epoch, target_epoch, signing_root FROM attestations ORDER BY id";
-        let mut statement = self.connection.prepare(all)?;
+        let mut statement = self.connection.prepare(query)?;
         let mut rows = statement.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
@@ -95,8 +97,8 @@ impl SqliteStore {
             let signing_root = root.as_ref().map(Root::as_bytes);
             digest.toggle(Row::Attestation { id, validator, source, target, signing_root });
             let what = Signable::Attestation {
-                source: Epoch(rust_number(source)),
-                target: Epoch(rust_number(target)),
+                source: Epoch(from_sql_number(source)),
+                target: Epoch(from_sql_number(target)),
             };
             records.push((owner_of(key_of, validator)?, Record { what, signing_root: root }));
         }
@@ -108,8 +110,8 @@ impl SqliteStore {
         digest: &mut Digest,
         key_of: &BTreeMap<i64, GroupKey>,
     ) -> rusqlite::Result<Vec<(GroupKey, Record)>> {
-        let all = "SELECT id, validator, slot, signing_root FROM blocks ORDER BY id";
-        let mut statement = self.connection.prepare(all)?;
+        let query = "SELECT id, validator, slot, signing_root FROM blocks ORDER BY id";
+        let mut statement = self.connection.prepare(query)?;
         let mut rows = statement.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
@@ -123,7 +125,7 @@ impl SqliteStore {
                 slot,
                 signing_root: root.as_ref().map(Root::as_bytes),
             });
-            let what = Signable::Block { slot: Slot(rust_number(slot)) };
+            let what = Signable::Block { slot: Slot(from_sql_number(slot)) };
             records.push((owner_of(key_of, validator)?, Record { what, signing_root: root }));
         }
         Ok(records)

@@ -20,10 +20,11 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
-/// The ledger's tables. Permits only add records, and `compact` deletes the records below their validator's floor.
+/// The ledger's tables. Permits only add records. A validator's *floor* is the lower bound below which nothing is signed, and `compact`
+/// deletes the records below the floor.
 ///
 /// `ledger.in_use` is 1 while a process has the ledger open. This mark reaches the database file before any record reaches the write-ahead
-/// log, so a lost log can be detected.
+/// log. So a file with the mark but without a log has lost its log.
 ///
 /// `ledger.digest` is the XOR of the SHA-256 of every row of every table, so that changes by other programs are detected when the file
 /// is opened.
@@ -57,7 +58,7 @@ pub(super) const TABLES: &str = "
     ) STRICT;
 ";
 
-/// Creates the table of the promised handover. The table is called `turn` because existing ledger files use that name.
+/// Creates the table that holds the key shares' last epoch. The table is called `turn` because existing ledger files use that name.
 pub(super) const CREATE_HANDOVER: &str = "
     CREATE TABLE turn (
         id INTEGER PRIMARY KEY CHECK (id = 1),
@@ -67,7 +68,7 @@ pub(super) const CREATE_HANDOVER: &str = "
     PRAGMA user_version = 2;
 ";
 
-/// Removes the table of the promised handover, and restores schema version 1.
+/// Removes the table that holds the key shares' last epoch, and restores schema version 1.
 pub(super) const DROP_HANDOVER: &str = "
     DROP TABLE turn;
     PRAGMA user_version = 1;
@@ -78,8 +79,8 @@ pub(super) fn sql_number(number: u64) -> rusqlite::Result<i64> {
     i64::try_from(number).map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))
 }
 
-/// Converts a floor into its three columns: source epoch, target epoch and slot.
-pub(super) fn floors_of(floor: &Floor) -> rusqlite::Result<[Option<i64>; 3]> {
+/// Converts a *floor*, a validator's lower bound for signing, into three columns: source epoch, target epoch and slot.
+pub(super) fn floor_to_columns(floor: &Floor) -> rusqlite::Result<[Option<i64>; 3]> {
     let source = floor.vote.map(|vote| sql_number(vote.source.0)).transpose()?;
     let target = floor.vote.map(|vote| sql_number(vote.target.0)).transpose()?;
     let slot = floor.block.map(|slot| sql_number(slot.0)).transpose()?;
@@ -91,15 +92,17 @@ pub(super) fn root_of(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Resul
     row.get::<_, Option<[u8; 32]>>(column).map(|bytes| bytes.map(Root))
 }
 
-pub(super) fn floor_of([source, target, slot]: [Option<i64>; 3]) -> Floor {
+/// Converts three columns into a *floor*, a validator's lower bound for signing attestations (`vote`) and blocks.
+pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Floor {
     let vote = source.zip(target).map(|(source, target)| AttestationEpochs {
-        source: Epoch(rust_number(source)),
-        target: Epoch(rust_number(target)),
+        source: Epoch(from_sql_number(source)),
+        target: Epoch(from_sql_number(target)),
     });
-    Floor { vote, block: slot.map(|slot| Slot(rust_number(slot))) }
+    Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts a column's number. Phalanx never writes a negative number, and the digest detects a number that has been altered.
-pub(super) fn rust_number(number: i64) -> u64 {
+/// Converts a column's number to `u64`. Dropping the sign is safe: Phalanx never writes a negative number, and a file with an altered
+/// number fails the check of its digest.
+pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

@@ -28,25 +28,25 @@ pub(super) fn examine(log: &[u8]) -> Wal {
         return Wal::Empty;
     }
     let Some(header) = Header::read(log) else { return Wal::HeaderDamaged };
-    let (frames, valid, committed) = header.frames(log);
-    if is_one_transaction(&header, &frames[committed..], valid - committed) {
-        Wal::Sound
-    } else {
-        Wal::Damaged
-    }
+    let Frames { frames, valid_count, committed_count } = header.frames(log);
+    let tail = &frames[committed_count..];
+    let first_damaged_in_tail = valid_count - committed_count;
+    if is_one_transaction(&header, tail, first_damaged_in_tail) { Wal::Sound } else { Wal::Damaged }
 }
 
 /// Applies the log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be [`Wal::Empty`].
 pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     let Some(header) = Header::read(log) else { return };
-    let (frames, _, committed) = header.frames(log);
-    let Some(last) = frames[..committed].last() else { return };
+    let Frames { frames, committed_count, .. } = header.frames(log);
+    let committed_frames = &frames[..committed_count];
+    let Some(last) = committed_frames.last() else { return };
     // The last commit frame states the database's size in pages. Limit that size to the two files' total, so that a damaged number cannot
     // exhaust memory.
-    let bytes = (word(last, 4) as usize).saturating_mul(header.page_bytes).min(database.len() + log.len());
-    database.resize(bytes, 0);
+    let stated_size = (database_pages_of(last) as usize).saturating_mul(header.page_bytes);
+    let size_limit = database.len() + log.len();
+    database.resize(stated_size.min(size_limit), 0);
     let mut pages: Vec<&mut [u8]> = database.chunks_exact_mut(header.page_bytes).collect();
-    for frame in &frames[..committed] {
+    for frame in committed_frames {
         // Page numbers start at 1.
         let Some(index) = (page_of(frame) as usize).checked_sub(1) else { continue };
         if let Some(page) = pages.get_mut(index) {
@@ -61,12 +61,16 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
 /// frame. Frames with other salts are left over from an earlier log, and are skipped.
 fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     let mut last_page = 0;
-    let mut is_complete = false;
-    for (number, frame) in tail.iter().enumerate().filter(|(_, frame)| header.owns(frame)) {
-        if is_complete {
+    let mut has_seen_commit = false;
+    for (number, frame) in tail.iter().enumerate() {
+        if !header.has_same_salts(frame) {
+            continue;
+        }
+        // A frame after a commit frame belongs to a second transaction.
+        if has_seen_commit {
             return false;
         }
-        is_complete = is_commit(frame);
+        has_seen_commit = is_commit(frame);
         // The page number of the damaged frame cannot be trusted.
         if number != damaged {
             if page_of(frame) <= last_page {
@@ -78,6 +82,15 @@ fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     true
 }
 
+/// The frames of a log.
+struct Frames<'a> {
+    frames: Vec<&'a [u8]>,
+    /// How many frames from the start are undamaged.
+    valid_count: usize,
+    /// How many frames from the start are undamaged and belong to complete commits.
+    committed_count: usize,
+}
+
 struct Header {
     page_bytes: usize,
     salts: [u8; 8],
@@ -86,36 +99,42 @@ struct Header {
 }
 
 impl Header {
+    /// Parses the log's header. Returns `None` if the header is damaged.
     fn read(log: &[u8]) -> Option<Header> {
         let is_big_endian = match word(log, 0) {
             MAGIC_BIG_ENDIAN => true,
             MAGIC_LITTLE_ENDIAN => false,
             _ => return None,
         };
+        // The header has the page size at byte 8 and the salts at byte 16. The checksum of the first 24 bytes follows.
         let sum = checksum(is_big_endian, (0, 0), &log[..24]);
         let page_bytes = usize::try_from(word(log, 8)).ok()?;
-        let is_sound = sum == (word(log, 24), word(log, 28)) && (512..=65_536).contains(&page_bytes);
-        let salts = log[16..24].try_into().ok()?;
-        if !is_sound {
+        let stored_sum = (word(log, 24), word(log, 28));
+        if sum != stored_sum {
             return None;
         }
+        if !(512..=65_536).contains(&page_bytes) {
+            return None;
+        }
+        let salts = log[16..24].try_into().ok()?;
         Some(Header { page_bytes, salts, sum, is_big_endian })
     }
 
-    /// Splits the log into frames. Returns the frames, the number of leading valid frames, and the number of frames in complete commits.
-    fn frames<'a>(&self, log: &'a [u8]) -> (Vec<&'a [u8]>, usize, usize) {
+    /// Splits the log into frames, and counts the valid and the committed frames.
+    fn frames<'a>(&self, log: &'a [u8]) -> Frames<'a> {
         let frames: Vec<&[u8]> =
             log[HEADER_BYTES..].chunks_exact(FRAME_HEADER_BYTES + self.page_bytes).collect();
-        let valid = self.valid_frames(&frames);
-        let committed = frames[..valid].iter().rposition(|frame| is_commit(frame)).map_or(0, |last| last + 1);
-        (frames, valid, committed)
+        let valid_count = self.valid_frames(&frames);
+        let last_commit = frames[..valid_count].iter().rposition(|frame| is_commit(frame));
+        let committed_count = last_commit.map_or(0, |index| index + 1);
+        Frames { frames, valid_count, committed_count }
     }
 
     /// How many frames from the start belong to this log and are undamaged.
     fn valid_frames(&self, frames: &[&[u8]]) -> usize {
         let mut sum = self.sum;
         for (number, frame) in frames.iter().enumerate() {
-            match self.sum_after(sum, frame) {
+            match self.checksum_after(sum, frame) {
                 Some(next) => sum = next,
                 None => return number,
             }
@@ -124,21 +143,28 @@ impl Header {
     }
 
     /// The running checksum after a frame, if the frame belongs to this log and is undamaged.
-    fn sum_after(&self, sum: (u32, u32), frame: &[u8]) -> Option<(u32, u32)> {
-        let sum = checksum(self.is_big_endian, sum, &frame[..8]);
-        let sum = checksum(self.is_big_endian, sum, &frame[FRAME_HEADER_BYTES..]);
-        let is_sound = self.owns(frame) && sum == (word(frame, 16), word(frame, 20));
-        if is_sound { Some(sum) } else { None }
+    fn checksum_after(&self, previous: (u32, u32), frame: &[u8]) -> Option<(u32, u32)> {
+        // The checksum covers the frame's first 8 bytes and its page. The frame stores the checksum at byte 16.
+        let after_header = checksum(self.is_big_endian, previous, &frame[..8]);
+        let computed = checksum(self.is_big_endian, after_header, &frame[FRAME_HEADER_BYTES..]);
+        let stored = (word(frame, 16), word(frame, 20));
+        if self.has_same_salts(frame) && computed == stored { Some(computed) } else { None }
     }
 
-    fn owns(&self, frame: &[u8]) -> bool {
+    /// Whether the frame's salts, at bytes 8 to 15, equal this log's salts. A frame with other salts is left over from an earlier log.
+    fn has_same_salts(&self, frame: &[u8]) -> bool {
         frame[8..16] == self.salts
     }
 }
 
 /// Whether the frame ends a transaction. Only a commit frame has a non-zero database size in its second word.
 fn is_commit(frame: &[u8]) -> bool {
-    word(frame, 4) != 0
+    database_pages_of(frame) != 0
+}
+
+/// Returns the database's size in pages, as a commit frame states it. Returns zero for any other frame.
+fn database_pages_of(frame: &[u8]) -> u32 {
+    word(frame, 4)
 }
 
 fn page_of(frame: &[u8]) -> u32 {

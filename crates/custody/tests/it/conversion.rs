@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use custody::{
     Error, Passphrase, Protection, convert_directory, load_directory_with, write_directory,
-    write_directory_unless,
+    write_directory_unless_stopped,
 };
 use tempfile::TempDir;
 
@@ -20,7 +20,7 @@ fn phrase(text: &str) -> Passphrase {
 
 fn written(passphrase: Option<&Passphrase>) -> TempDir {
     let place = fast_directory();
-    write_directory_unless(
+    write_directory_unless_stopped(
         place.path(),
         &secrets(2),
         Protection::Insecure,

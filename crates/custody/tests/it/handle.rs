@@ -45,24 +45,23 @@ async fn it_signs_what_the_ledgers_file_has_and_what_needs_no_proof_and_nothing_
     let mut messages =
         [vote(1), vote(2), reveal.clone(), exit.into(), bare_root.into()].map(|one| (KEY, one)).to_vec();
     messages.push((STRANGER, reveal));
-    let outcomes =
-        async || {
-            let checked = |(made, (_, message)): (
-                Result<custody::Made, custody::SignerError>,
-                &(GroupKey, Message),
-            )| match made {
-                Ok(made) if made.signature == secret.sign(message.signing_root(&spec).as_bytes()) => "signed",
-                Ok(_) => "wrong",
-                Err(error) => error.code(),
-            };
-            custody.sign(messages.clone()).await.into_iter().zip(&messages).map(checked).collect::<Vec<_>>()
+    let outcomes = async || {
+        let checked = |(made, (_, message)): (
+            Result<custody::OwnSignature, custody::SignerError>,
+            &(GroupKey, Message),
+        )| match made {
+            Ok(made) if made.signature == secret.sign(message.signing_root(&spec).as_bytes()) => "signed",
+            Ok(_) => "wrong",
+            Err(error) => error.code(),
         };
+        custody.sign(messages.clone()).await.into_iter().zip(&messages).map(checked).collect::<Vec<_>>()
+    };
     assert_eq!(outcomes().await, ["no_share"; 6]);
 
     custody::write_directory(place.path(), std::slice::from_ref(&secret), Protection::Insecure)
         .expect("written");
     let keyring = NodeKeyring::new(&[(KEY, ShareKey(PublicKeyBytes(secret.public_key().to_bytes())))]);
-    custody.hold(&keyring, Arc::clone(&spec));
+    custody.set_keyring_and_spec(&keyring, Arc::clone(&spec));
     keyring.fill(&KeystoreDirectory::read(place.path(), None).expect("read").0, 1, drop);
     let refused = "not_permitted";
     let without_permit = [refused, refused, "signed", refused, refused, "no_share"];

@@ -49,7 +49,7 @@ impl Node {
             Custody::start(Ledger::open(file).expect("it loads"), EpochClock::of(&self.spec), || {
                 Err("it never closes")
             });
-        custody.hold(&self.keyring, Arc::clone(&self.spec));
+        custody.set_keyring_and_spec(&self.keyring, Arc::clone(&self.spec));
         custody
     }
 }

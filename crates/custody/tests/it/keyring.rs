@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use bls::{PublicKey, SecretKey, Signature};
 use cluster::{GroupKey, ShareKey, Signed};
 use custody::{
-    Error, Keyring, LedgerStore, Message, NeedsProof, OrderedMessage, Signer, SignerError, SigningOrder,
-    SigningPermit,
+    Error, Keyring, LedgerStore, Message, NeedsAuthorization, OrderedMessage, Signer, SignerError,
+    SigningOrder, SigningPermit,
 };
 use eth::{
     AttestationData, CommitteeIndex, Container as _, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root,
@@ -172,7 +172,7 @@ fn exits_registrations_and_deposits_need_consent() {
         Message::Deposit(eth::DepositMessage::default(), Version([0; 4])),
     ] {
         let refused = SigningOrder::unslashable([(key, reveal(1)), (key, message)], &spec(), soon());
-        assert_eq!(refused.expect_err("no consent"), NeedsProof::Consent);
+        assert_eq!(refused.expect_err("no consent"), NeedsAuthorization::Consent);
     }
 }
 
@@ -181,7 +181,7 @@ async fn harmless_messages_need_no_permit_and_slashable_ones_do() {
     let lock = lock(2);
     let (one, two) = (lock[0].0, lock[1].0);
     let refused = SigningOrder::unslashable([(one, reveal(1)), (one, vote(2))], &spec(), soon());
-    assert_eq!(refused.expect_err("a vote"), NeedsProof::Permit);
+    assert_eq!(refused.expect_err("a vote"), NeedsAuthorization::Permit);
     let wanted = [(one, reveal(1)), (two, reveal(1)), (two, reveal(2))];
     let order = SigningOrder::unslashable(wanted, &spec(), soon()).expect("harmless");
     let expected: Vec<_> =

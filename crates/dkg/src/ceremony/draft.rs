@@ -15,7 +15,7 @@ pub(super) struct LockDraft {
     /// The keys of all validators in the lock: first the existing validators, then the new validators.
     keys: Vec<Keys>,
     /// How many entries at the start of `keys` are unchanged by this ceremony.
-    kept: usize,
+    existing_count: usize,
     /// The deposit and registration messages of each new validator.
     messages: Vec<ActivationMessages>,
     deposits: Vec<Vec<GroupSignature>>,
@@ -27,23 +27,23 @@ impl LockDraft {
     /// Creates a draft with the keys that this node keeps, followed by the ceremony's `new_keys`.
     pub(super) fn new(plan: &Plan, new_keys: &[Keys]) -> Result<LockDraft, Failure> {
         let mut keys = plan.kept_keys();
-        let kept = keys.len();
+        let existing_count = keys.len();
         keys.extend_from_slice(new_keys);
         let mut messages = Vec::new();
         // Reshared validators keep their deposits and registrations.
         if !plan.is_reshare() {
-            for (position, keys) in (kept..).zip(new_keys) {
+            for (position, validator) in (existing_count..).zip(new_keys) {
                 let activation =
-                    plan.new_definition().activation_messages(position, keys.group_key(), &plan.network);
+                    plan.new_definition().activation_messages(position, validator.group_key(), &plan.network);
                 messages.push(activation.map_err(Failure::without_culprit)?);
             }
         }
-        Ok(LockDraft { keys, kept, messages, ..LockDraft::default() })
+        Ok(LockDraft { keys, existing_count, messages, ..LockDraft::default() })
     }
 
     /// Returns the keys that sign `object`. All validators sign the lock hash, but only new validators sign deposits and registrations.
     pub(super) fn signers(&self, object: SignedObject) -> &[Keys] {
-        if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.kept..] }
+        if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.existing_count..] }
     }
 
     /// The signing roots of this object, one for each key.
@@ -67,17 +67,17 @@ impl LockDraft {
 
     /// Returns one object to sign for each deposit amount.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
-        let amounts = self.messages.first().map_or(0, |messages| messages.deposits.len() as u8);
-        (0..amounts).map(SignedObject::Deposits)
+        let amount_count = self.messages.first().map_or(0, |first| first.deposits.len() as u8);
+        (0..amount_count).map(SignedObject::Deposits)
     }
 
     /// Returns each object that the new validators sign, with its signing roots. The registrations come last.
-    pub(super) fn signed_messages(&self, plan: &Plan) -> Vec<(SignedObject, Vec<Root>)> {
-        let messages = self.deposits().chain([SignedObject::Registrations]);
-        messages.map(|object| (object, self.roots(plan, object))).collect()
+    pub(super) fn objects_with_roots(&self, plan: &Plan) -> Vec<(SignedObject, Vec<Root>)> {
+        let objects = self.deposits().chain([SignedObject::Registrations]);
+        objects.map(|object| (object, self.roots(plan, object))).collect()
     }
 
-    /// Stores the validators' signatures, which must be in the order of [`signed_messages`](LockDraft::signed_messages).
+    /// Stores the validators' signatures, which must be in the order of [`objects_with_roots`](LockDraft::objects_with_roots).
     pub(super) fn take_signatures(&mut self, mut signatures: Vec<Vec<GroupSignature>>) {
         self.registrations = signatures.pop().unwrap_or_default();
         self.deposits = signatures;
@@ -85,7 +85,8 @@ impl LockDraft {
 
     /// Builds the unsigned lock, and checks it as a starting node would. `seed` provides the randomness for the batched checks.
     ///
-    /// The new registrations were verified when they were combined, and the wallets' signatures before the ceremony.
+    /// Two checks are not repeated here. The new registrations were verified when they were combined. The wallets' signatures were verified
+    /// before the ceremony.
     pub(super) fn build_lock(&mut self, plan: &Plan, seed: [u8; 32]) -> Result<(), Failure> {
         let validators = match plan.purpose() {
             Purpose::NewCluster => self.new_validators(plan),
@@ -107,7 +108,7 @@ impl LockDraft {
     fn new_validators(&self, plan: &Plan) -> Vec<Validator> {
         let to_bytes = |signature: &GroupSignature| SignatureBytes(signature.to_bytes());
         let mut validators = Vec::new();
-        for (new_index, keys) in self.keys[self.kept..].iter().enumerate() {
+        for (new_index, keys) in self.keys[self.existing_count..].iter().enumerate() {
             let messages = &self.messages[new_index];
             let mut deposits = Vec::new();
             for (message, signatures) in messages.deposits.iter().zip(&self.deposits) {
@@ -115,7 +116,7 @@ impl LockDraft {
             }
             let signature = to_bytes(&self.registrations[new_index]);
             let registration = SignedValidatorRegistration { message: messages.registration, signature };
-            let position = self.kept + new_index;
+            let position = self.existing_count + new_index;
             validators.push(plan.new_definition().validator(
                 position,
                 keys.group_key(),
@@ -130,7 +131,9 @@ impl LockDraft {
     /// Returns the old lock's validators with their new public key shares. The validators' own public keys do not change.
     fn reshared(&self, old: &OldCluster) -> Vec<Validator> {
         let validators = old.lock.validators.iter().zip(&self.keys);
-        validators.map(|(old, keys)| Validator { shares: share_keys(keys), ..old.clone() }).collect()
+        validators
+            .map(|(validator, keys)| Validator { shares: share_keys(keys), ..validator.clone() })
+            .collect()
     }
 
     /// Returns the lock hash, which all key shares and all nodes sign. The hash is zero until the lock is built.

@@ -32,38 +32,38 @@ impl Peers {
         Peers(plan.others().map(|peer| (peer, Peer::default())).collect())
     }
 
-    pub(super) fn joined(&mut self, peer: PeerIndex) {
-        self.update(peer, |peer| peer.presence = Presence::Here);
+    pub(super) fn mark_connected(&mut self, peer: PeerIndex) {
+        self.update(peer, |state| state.presence = Presence::Here);
     }
 
-    pub(super) fn left(&mut self, peer: PeerIndex) {
-        self.update(peer, |peer| peer.presence = Presence::Gone);
+    pub(super) fn mark_disconnected(&mut self, peer: PeerIndex) {
+        self.update(peer, |state| state.presence = Presence::Gone);
     }
 
     /// Marks all peers as not yet seen, because a restarted node does not know which peers are still running.
-    pub(super) fn await_all(&mut self) {
+    pub(super) fn reset_presence(&mut self) {
         self.0.values_mut().for_each(|peer| peer.presence = Presence::Awaited);
     }
 
-    pub(super) fn reached(&mut self, peer: PeerIndex, step: u64) {
-        self.update(peer, |peer| peer.step = peer.step.max(step));
+    pub(super) fn record_step(&mut self, peer: PeerIndex, step: u64) {
+        self.update(peer, |state| state.step = state.step.max(step));
     }
 
     /// The peers that have not reached this stage.
-    pub(super) fn late(&self, plan: &Plan, stage: Stage) -> Vec<PeerIndex> {
+    pub(super) fn not_yet_at(&self, plan: &Plan, stage: Stage) -> Vec<PeerIndex> {
         let step = plan.step(stage);
-        let is_late = |peer: &Peer| match stage {
-            Stage::Gathering => peer.presence != Presence::Here,
+        let is_late = |state: &Peer| match stage {
+            Stage::Gathering => state.presence != Presence::Here,
             // Do not wait for a disconnected peer in the last stage. That peer already has its keys, and has probably finished.
-            Stage::Leaving => peer.step < step && peer.presence != Presence::Gone,
-            _ => peer.step < step,
+            Stage::Leaving => state.step < step && state.presence != Presence::Gone,
+            _ => state.step < step,
         };
-        self.0.iter().filter(|(_, peer)| is_late(peer)).map(|(peer, _)| *peer).collect()
+        self.0.iter().filter(|(_, state)| is_late(state)).map(|(index, _)| *index).collect()
     }
 
-    fn update(&mut self, peer: PeerIndex, update: impl FnOnce(&mut Peer)) {
-        if let Some(peer) = self.0.get_mut(&peer) {
-            update(peer);
+    fn update(&mut self, peer: PeerIndex, change: impl FnOnce(&mut Peer)) {
+        if let Some(state) = self.0.get_mut(&peer) {
+            change(state);
         }
     }
 }

@@ -15,7 +15,7 @@ pub enum Stage {
     Keys,
     /// Signing deposits.
     Deposits,
-    /// Signing registrations with builders.
+    /// Signing the validators' builder registrations.
     Registrations,
     /// Signing the lock with all shares.
     Lock,
@@ -23,9 +23,9 @@ pub enum Stage {
     NodeSignatures,
     /// Writing the result to disk.
     Storing,
-    /// Waiting until all operators have written their results to disk.
+    /// This node has stored its result, and waits until all other operators have stored theirs.
     Done,
-    /// Waiting until all peers have finished, so that this node can disconnect.
+    /// This node waits until all peers have finished, and then disconnects. The stage has nothing to do with leaving the cluster.
     Leaving,
 }
 
@@ -64,10 +64,15 @@ impl Plan {
     /// Returns the stage's number on the wire in this ceremony, from 0.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
-        position.map_or(stage.step(), |position| position as u64)
+        match position {
+            Some(index) => index as u64,
+            // This ceremony skips the stage. Use the number that the stage has in a ceremony for new keys.
+            None => stage.step(),
+        }
     }
 
-    pub(super) fn after(&self, stage: Stage) -> Option<Stage> {
+    /// Returns the stage that follows `stage` in this ceremony, or `None` after the last stage.
+    pub(super) fn stage_after(&self, stage: Stage) -> Option<Stage> {
         self.stages().iter().copied().find(|next| *next > stage)
     }
 

@@ -71,7 +71,7 @@ pub struct Responses {
 pub struct Response {
     /// The dealer.
     pub dealer: u32,
-    /// Whether the share is valid. `false` is a complaint against the dealer.
+    /// True if the share matches the dealer's commitment. False is a complaint against the dealer.
     pub is_right: bool,
 }
 

@@ -9,46 +9,53 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-const POINT: usize = 48;
-const SHARE: usize = 32;
-const KEY: usize = 32;
-const NONCE: usize = 12;
+const POINT_BYTES: usize = 48;
+const SHARE_BYTES: usize = 32;
+const TAG_BYTES: usize = 16;
+const KEY_BYTES: usize = 32;
+const NONCE_BYTES: usize = 12;
 
 /// Encrypts a share to the public key `to`. `randomness` generates the ephemeral key, and must be fresh for each call.
 pub(super) fn encrypt(
     share: &SecretKey,
     to: &PublicKey,
     randomness: &mut dyn FnMut(&mut [u8]),
-) -> Result<[u8; POINT + SHARE + 16], Error> {
+) -> Result<[u8; POINT_BYTES + SHARE_BYTES + TAG_BYTES], Error> {
     let ephemeral_key = SecretKey::random(randomness)?;
-    let (cipher, nonce) = cipher(&ephemeral_key, to)?;
-    let mut sealed = [0; POINT + SHARE + 16];
-    sealed[..POINT].copy_from_slice(&ephemeral_key.public_key().to_bytes());
-    let text = &mut sealed[POINT..POINT + SHARE];
+    let (cipher, nonce) = derive_cipher(&ephemeral_key, to)?;
+    let mut sealed = [0; POINT_BYTES + SHARE_BYTES + TAG_BYTES];
+    sealed[..POINT_BYTES].copy_from_slice(&ephemeral_key.public_key().to_bytes());
+    let text = &mut sealed[POINT_BYTES..POINT_BYTES + SHARE_BYTES];
     text.copy_from_slice(share.to_bytes().as_slice());
     let tag = cipher.encrypt_inout_detached(&nonce.into(), &[], text.into());
-    sealed[POINT + SHARE..].copy_from_slice(&tag.expect("32 bytes are not too long"));
+    sealed[POINT_BYTES + SHARE_BYTES..].copy_from_slice(&tag.expect("32 bytes are not too long"));
     Ok(sealed)
 }
 
 /// Decrypts a share. Returns `None` if the ciphertext is invalid or was encrypted to another key.
-pub(super) fn decrypt(sealed: &[u8; POINT + SHARE + 16], key: &SecretKey) -> Option<SecretKey> {
-    let (point, text) = sealed.split_first_chunk::<POINT>()?;
-    let (text, tag) = text.split_first_chunk::<SHARE>()?;
-    let tag = <[u8; 16]>::try_from(tag).ok()?;
-    let (cipher, nonce) = cipher(key, &PublicKey::from_bytes(point).ok()?).ok()?;
+pub(super) fn decrypt(
+    sealed: &[u8; POINT_BYTES + SHARE_BYTES + TAG_BYTES],
+    key: &SecretKey,
+) -> Option<SecretKey> {
+    let (point, text) = sealed.split_first_chunk::<POINT_BYTES>()?;
+    let (text, tag) = text.split_first_chunk::<SHARE_BYTES>()?;
+    let tag = <[u8; TAG_BYTES]>::try_from(tag).ok()?;
+    let (cipher, nonce) = derive_cipher(key, &PublicKey::from_bytes(point).ok()?).ok()?;
     let mut text = Zeroizing::new(*text);
     cipher.decrypt_inout_detached(&nonce.into(), &[], text.as_mut_slice().into(), &tag.into()).ok()?;
     SecretKey::from_bytes(&text).ok()
 }
 
 /// Derives the AES-GCM cipher and its nonce from the Diffie-Hellman secret of the two keys.
-fn cipher(key: &SecretKey, public_key: &PublicKey) -> Result<(Aes256Gcm, [u8; NONCE]), Error> {
-    let shared_secret = key.agree(public_key)?;
-    let mut derived = Zeroizing::new([0; KEY + NONCE]);
+fn derive_cipher(
+    secret_key: &SecretKey,
+    public_key: &PublicKey,
+) -> Result<(Aes256Gcm, [u8; NONCE_BYTES]), Error> {
+    let shared_secret = secret_key.agree(public_key)?;
+    let mut derived = Zeroizing::new([0; KEY_BYTES + NONCE_BYTES]);
     let expanded = Hkdf::<Sha256>::new(None, shared_secret.as_slice()).expand(&[], derived.as_mut_slice());
     expanded.expect("44 bytes are not too many");
-    let (key, nonce) = derived.split_first_chunk::<KEY>().expect("the key comes first");
+    let (key, nonce) = derived.split_first_chunk::<KEY_BYTES>().expect("the key comes first");
     let nonce = nonce.try_into().expect("the nonce is the rest");
     Ok((Aes256Gcm::new(key.into()), nonce))
 }
@@ -69,7 +76,7 @@ mod tests {
         let sealed = encrypt(&share, &member.public_key(), &mut randomness).expect("good randomness");
         assert_eq!(decrypt(&sealed, &member), Some(share));
         assert_eq!(decrypt(&sealed, &other), None);
-        for byte in [0, POINT, POINT + SHARE] {
+        for byte in [0, POINT_BYTES, POINT_BYTES + SHARE_BYTES] {
             let mut altered = sealed;
             altered[byte] ^= 1;
             assert_eq!(decrypt(&altered, &member), None);

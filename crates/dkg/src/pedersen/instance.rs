@@ -1,10 +1,12 @@
 //! One run of Pedersen's algorithm, for one validator.
 //!
 //! ```text
-//!  every dealer   Deals           a commitment for all, an encrypted share for each member
-//!  every member   Responses       a complaint about each dealer whose share is missing or wrong
-//!  accused        Justifications  reveal these shares. Wrong: the dealer is at fault. Right: the member uses it
-//!  every member   ShareKey        the public key of its share; it is right only if all have received the same commitments
+//! 1. Deals            Each dealer sends a commitment, and an encrypted share for each member.
+//! 2. Responses        Each member complains about every dealer whose share is missing or invalid.
+//! 3. Justifications   An accused dealer reveals the disputed shares. A member adopts a valid revealed share.
+//!                     An invalid revealed share proves that the dealer is at fault.
+//! 4. ShareKey         Each member sends the public key of its new share.
+//!                     A peer that received other commitments expects another key, and so detects the difference.
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,7 +16,7 @@ use bls::{Commitment, GroupPublicKey, Polynomial, PublicKey, SecretKey, recover}
 use qbft::PeerIndex;
 
 use super::ecies;
-use super::received::{CeremonyKeys, Received, ReceivedDeal, Recorded, number};
+use super::received::{CeremonyKeys, Received, ReceivedDeal, Recorded, member_number};
 use crate::keys::Keys;
 use crate::plan::share_index;
 use crate::{
@@ -35,7 +37,7 @@ pub(super) struct Instance {
     keys: Option<Keys>,
     is_settled: bool,
     /// Whether all operators have completed this validator, so that only the keys are still kept.
-    is_forgotten: bool,
+    is_finished_by_all: bool,
 }
 
 impl Instance {
@@ -48,7 +50,7 @@ impl Instance {
             sent: Vec::new(),
             keys: None,
             is_settled: false,
-            is_forgotten: false,
+            is_finished_by_all: false,
         }
     }
 
@@ -64,7 +66,7 @@ impl Instance {
             return Ok(());
         }
         let randomness = &mut seed.stream("pedersen polynomial", self.validator);
-        let polynomial = match plan.old() {
+        let polynomial = match plan.cluster_to_reshare() {
             Some(old) => {
                 Polynomial::through(&old.shares[self.validator as usize], plan.threshold(), randomness)?
             }
@@ -74,22 +76,27 @@ impl Instance {
         let mut deals = Vec::new();
         for member in plan.members().iter().filter(|member| **member != plan.me()) {
             let share = polynomial.share(plan.share_of(*member).expect("a member has a share"))?;
-            let randomness = &mut seed.stream("envelope", self.validator << 8 | u32::from(member.0));
-            let sealed = ecies::encrypt(&share, &ceremony_keys.keys[member], randomness)?;
-            deals.push(Deal { member: number(plan, *member), sealed });
+            // Each pair of a validator and a member gets its own random stream. The member's number fills the lowest byte.
+            let stream_number = (self.validator << 8) | u32::from(member.0);
+            let sealed = ecies::encrypt(
+                &share,
+                &ceremony_keys.keys[member],
+                &mut seed.stream("envelope", stream_number),
+            )?;
+            deals.push(Deal { member: member_number(plan, *member), sealed });
         }
         let points = commitment.points().iter().map(PublicKey::to_bytes).collect();
         let dealer = plan.me().0.into();
         let session = self.session;
-        let mut deals = Deals { dealer, deals, commitment: points, session, signature: [0; 96] };
-        let digest = deals.digest();
-        deals.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
+        let mut message = Deals { dealer, deals, commitment: points, session, signature: [0; 96] };
+        let digest = message.digest();
+        message.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
         let share = plan.share_of(plan.me()).map(|own| polynomial.share(own)).transpose()?;
         self.received
             .deals
             .insert_if_absent(plan.me(), Recorded { digest, content: ReceivedDeal { commitment, share } });
         self.polynomial = Some(polynomial);
-        self.send(plan, PedersenMessage::Deals(deals), out);
+        self.send(plan, PedersenMessage::Deals(message), out);
         Ok(())
     }
 
@@ -101,10 +108,10 @@ impl Instance {
         from: PeerIndex,
         message: PedersenMessage,
     ) -> Result<(), Cause> {
-        if self.is_forgotten {
+        if self.is_finished_by_all {
             return Ok(());
         }
-        self.received.take((plan, ceremony_keys, self.validator), from, message)
+        self.received.verify_and_store((plan, ceremony_keys, self.validator), from, message)
     }
 
     /// Advances as far as the received messages allow: sends our responses, answers complaints, and finally computes the keys.
@@ -114,17 +121,21 @@ impl Instance {
         ceremony_keys: &CeremonyKeys,
         out: &mut Vec<Output>,
     ) -> Result<(), Failure> {
-        if self.is_settled || !self.received.deals.missing(plan.dealers()).is_empty() {
+        let is_deal_missing = !self.received.deals.missing(plan.dealers()).is_empty();
+        if self.is_settled || is_deal_missing {
             return Ok(());
         }
-        if plan.share_of(plan.me()).is_some() && self.received.responses.of(plan.me()).is_none() {
+        let is_member = plan.share_of(plan.me()).is_some();
+        if is_member && self.received.responses.of(plan.me()).is_none() {
             self.send_responses(plan, ceremony_keys, out);
         }
-        if !self.received.responses.missing(plan.members().iter().copied()).is_empty() {
+        let has_all_responses = self.received.responses.missing(plan.members().iter().copied()).is_empty();
+        if !has_all_responses {
             return Ok(());
         }
         let accusations = self.received.accusations();
-        // A threshold of revealed shares would expose the dealer's secret, so that many complaints end the ceremony.
+        // A dealer answers each complaint by revealing a share, and a threshold of shares would expose the dealer's secret. So the ceremony
+        // fails if a threshold of members complain about one dealer.
         if let Some((dealer, _)) =
             accusations.iter().find(|(_, accusers)| accusers.len() >= plan.threshold().into())
         {
@@ -135,11 +146,13 @@ impl Instance {
         {
             self.send_justifications(plan, ceremony_keys, accusers, out).map_err(Failure::without_culprit)?;
         }
-        if !self.received.justifications.missing(accusations.keys().copied()).is_empty() {
+        let has_all_justifications =
+            self.received.justifications.missing(accusations.keys().copied()).is_empty();
+        if !has_all_justifications {
             return Ok(());
         }
         self.check_justifications(plan, &accusations)?;
-        if plan.share_of(plan.me()).is_some() {
+        if is_member {
             self.keys = Some(self.compute_keys(plan).map_err(Failure::without_culprit)?);
         }
         self.is_settled = true;
@@ -159,13 +172,13 @@ impl Instance {
                 accused.push(dealer);
             }
         }
-        let member = number(plan, plan.me());
+        let member = member_number(plan, plan.me());
         let session = self.session;
-        let mut responses = Responses { member, responses, session, signature: [0; 96] };
-        let digest = responses.digest();
-        responses.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
+        let mut message = Responses { member, responses, session, signature: [0; 96] };
+        let digest = message.digest();
+        message.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
         self.received.responses.insert_if_absent(plan.me(), Recorded { digest, content: accused });
-        self.send(plan, PedersenMessage::Responses(responses), out);
+        self.send(plan, PedersenMessage::Responses(message), out);
     }
 
     /// Reveals the shares of the members that have complained about us. Fewer than a threshold of members have complained, so our secret
@@ -180,7 +193,7 @@ impl Instance {
         let polynomial = self.polynomial.as_ref().expect("only dealers are accused");
         let reveal = |member: &PeerIndex| {
             let share = polynomial.share(plan.share_of(*member).expect("only members accuse"))?;
-            Ok(Justification { member: number(plan, *member), share: *share.to_bytes() })
+            Ok(Justification { member: member_number(plan, *member), share: *share.to_bytes() })
         };
         let justifications = accusers.iter().map(reveal).collect::<Result<Vec<_>, bls::Error>>()?;
         let dealer = plan.me().0.into();
@@ -205,17 +218,18 @@ impl Instance {
             let revealed = &self.received.justifications.of(*dealer).expect("all have answered").content;
             let deal = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").content;
             for member in accusers {
-                let Some(share) = revealed.get(&number(plan, *member)) else {
+                let Some(share_bytes) = revealed.get(&member_number(plan, *member)) else {
                     // Blame neither operator, because the member may not have sent its complaint to the dealer.
                     return Err(Failure {
                         culprits: Vec::new(),
                         cause: Cause::UnansweredComplaint(*dealer, *member),
                     });
                 };
-                let share = SecretKey::from_bytes(share).ok();
                 let index = plan.share_of(*member).expect("only members accuse");
-                let share = share.filter(|share| deal.commitment.confirms(index, share));
-                let share = share.ok_or(Failure::by(*dealer, Cause::Justification(self.validator)))?;
+                let valid_share = SecretKey::from_bytes(share_bytes)
+                    .ok()
+                    .filter(|decoded| deal.commitment.confirms(index, decoded));
+                let share = valid_share.ok_or(Failure::by(*dealer, Cause::Justification(self.validator)))?;
                 if *member == plan.me() {
                     deal.share = Some(share);
                 }
@@ -229,7 +243,7 @@ impl Instance {
         let own_share = |deal: &Recorded<ReceivedDeal>| {
             deal.content.share.clone().expect("settled: all shares are right")
         };
-        let (commitment, secret) = match plan.old() {
+        let (commitment, secret) = match plan.cluster_to_reshare() {
             // A resharing interpolates between dealers. All operators must pick the same dealers, so take the first `old.threshold` by
             // number.
             Some(old) => {
@@ -249,9 +263,9 @@ impl Instance {
                 (Commitment::sum(&commitments)?, SecretKey::sum(&shares)?)
             }
         };
-        let members = plan.members().iter().filter_map(|member| plan.share_of(*member));
-        let shares = members.map(|member| commitment.share_key(member)).collect::<Result<_, _>>()?;
-        Ok(Keys { group: GroupPublicKey(commitment.constant()), shares, secret })
+        let share_numbers = plan.members().iter().filter_map(|member| plan.share_of(*member));
+        let share_keys = share_numbers.map(|index| commitment.share_key(index)).collect::<Result<_, _>>()?;
+        Ok(Keys { group: GroupPublicKey(commitment.constant()), shares: share_keys, secret })
     }
 
     /// Returns the hash that binds messages to this ceremony and this validator.
@@ -259,7 +273,7 @@ impl Instance {
         self.session
     }
 
-    /// Returns the keys once all complaints are resolved. Returns `None` if this node is leaving the cluster.
+    /// Returns the validator's keys. Returns `None` until all complaints are resolved. A node that is leaving the cluster never gets keys.
     pub(super) fn keys(&self) -> Option<&Keys> {
         self.keys.as_ref()
     }
@@ -283,10 +297,10 @@ impl Instance {
         self.received.missing(plan)
     }
 
-    /// Drops all state except the keys. Called once all operators have completed this validator.
-    pub(super) fn forget(&mut self) {
+    /// Drops all state except the keys. Call this once all operators have their shares of this validator.
+    pub(super) fn drop_all_but_keys(&mut self) {
         let keys = self.keys.take();
-        *self = Instance { keys, is_forgotten: true, ..Instance::new(self.validator, self.session) };
+        *self = Instance { keys, is_finished_by_all: true, ..Instance::new(self.validator, self.session) };
     }
 
     fn send(&mut self, plan: &Plan, message: PedersenMessage, out: &mut Vec<Output>) {

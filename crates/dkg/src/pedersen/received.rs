@@ -21,7 +21,7 @@ pub(super) struct CeremonyKeys {
 #[derive(Debug, Default)]
 pub(super) struct Received {
     pub(super) deals: PerOperator<Recorded<ReceivedDeal>>,
-    /// The dealers that each member accuses.
+    /// Each member's response, reduced to the list of dealers that the member accuses.
     pub(super) responses: PerOperator<Recorded<Vec<PeerIndex>>>,
     /// The shares that accused dealers have revealed.
     pub(super) justifications: PerOperator<Recorded<RevealedShares>>,
@@ -46,7 +46,7 @@ pub(super) type RevealedShares = BTreeMap<u32, [u8; 32]>;
 
 impl Received {
     /// Verifies and stores a peer's message. Ignores a duplicate.
-    pub(super) fn take(
+    pub(super) fn verify_and_store(
         &mut self,
         (plan, ceremony_keys, validator): (&Plan, &CeremonyKeys, u32),
         from: PeerIndex,
@@ -80,6 +80,7 @@ impl Received {
                         .insert_if_absent(from, Recorded { digest, content: justifications.by_member() });
                 }
             }
+            // `Pedersen::take` records these messages itself, and never passes them here.
             PedersenMessage::ShareKey(_) => {}
         }
         Ok(())
@@ -88,15 +89,15 @@ impl Received {
     /// The accused dealers, each with the members that accuse it.
     pub(super) fn accusations(&self) -> BTreeMap<PeerIndex, Vec<PeerIndex>> {
         let mut accusations: BTreeMap<PeerIndex, Vec<PeerIndex>> = BTreeMap::new();
-        for (member, accused) in self.responses.iter() {
-            for dealer in &accused.content {
+        for (member, response) in self.responses.iter() {
+            for dealer in &response.content {
                 accusations.entry(*dealer).or_default().push(member);
             }
         }
         accusations
     }
 
-    /// The operators whose messages are missing.
+    /// Returns the operators that the earliest incomplete round is waiting for. The rounds are deals, responses and justifications.
     pub(super) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let dealers = self.deals.missing(plan.dealers());
         if !dealers.is_empty() {
@@ -106,12 +107,12 @@ impl Received {
         if !members.is_empty() {
             return members;
         }
-        // Also list the accusers of a silent dealer, because they may not have sent their complaints to that dealer.
+        // An accused dealer may be silent because a complaint never reached it. So list that dealer's accusers too.
         let accusations = self.accusations();
-        let accused = self.justifications.missing(accusations.keys().copied());
-        let complaining = accused.iter().flat_map(|dealer| accusations[dealer].iter().copied());
+        let silent_dealers = self.justifications.missing(accusations.keys().copied());
+        let accusers = silent_dealers.iter().flat_map(|dealer| accusations[dealer].iter().copied());
         let mut missing: Vec<PeerIndex> =
-            accused.iter().copied().chain(complaining).filter(|peer| *peer != plan.me()).collect();
+            silent_dealers.iter().copied().chain(accusers).filter(|peer| *peer != plan.me()).collect();
         missing.sort_unstable();
         missing.dedup();
         missing
@@ -175,16 +176,18 @@ fn own_share(
     commitment: &Commitment,
 ) -> Option<SecretKey> {
     let own = plan.share_of(plan.me())?;
-    let deal = deals.deals.iter().find(|deal| deal.member == number(plan, plan.me()))?;
+    let deal = deals.deals.iter().find(|deal| deal.member == member_number(plan, plan.me()))?;
     ecies::decrypt(&deal.sealed, &ceremony_keys.own).filter(|share| commitment.confirms(own, share))
 }
 
-/// Returns the dealers that the member accuses. A dealer counts as accused unless the member has approved it without also complaining.
+/// Returns the dealers that the member accuses. The member accuses a dealer by complaining about it, or by leaving out its approval.
 fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result<Vec<PeerIndex>, Cause> {
     let dealers = plan.dealers();
     let is_dealer = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);
-    let names_sender = plan.share_of(from).is_some() && responses.member == number(plan, from);
-    if !names_sender || !responses.responses.iter().all(|response| is_dealer(response.dealer)) {
+    let names_sender = plan.share_of(from).is_some() && responses.member == member_number(plan, from);
+    let names_only_dealers = responses.responses.iter().all(|response| is_dealer(response.dealer));
+    let is_well_formed = names_sender && names_only_dealers;
+    if !is_well_formed {
         return Err(Cause::OperatorIndex);
     }
     let has_response = |dealer: PeerIndex, is_right: bool| {
@@ -194,7 +197,7 @@ fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result
     Ok(dealers.into_iter().filter(|dealer| !is_approved(*dealer)).collect())
 }
 
-/// A member's number on the wire.
-pub(super) fn number(plan: &Plan, member: PeerIndex) -> u32 {
+/// Returns a member's number on the wire, which is its share number minus one. Returns `u32::MAX` for an operator that is no member.
+pub(super) fn member_number(plan: &Plan, member: PeerIndex) -> u32 {
     plan.share_of(member).map_or(u32::MAX, |share| u32::from(share.number()) - 1)
 }

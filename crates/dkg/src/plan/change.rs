@@ -1,14 +1,12 @@
 //! Changes of a running cluster: who takes part, and the new cluster (docs/protocol/wire.md 6.8).
 //!
 //! ```text
-//!                      participants             new share number             threshold
-//!  add validators      all                      as before                    as before
-//!  reshare             all                      as before                    as before
-//!  replace operator    all but the old one,     as before; the new operator  as before
-//!                      and the new one          has that of the old one
-//!  add operators       all, the new ones last   as before                    as before, if that is safe
-//!  remove operators    all who remain, and      without gaps                 the quorum of the remaining, or more
-//!                      leaving ones who help
+//!  change             participants                         share numbers                    threshold
+//!  add validators     all operators                        unchanged                        unchanged
+//!  reshare            all operators                        unchanged                        unchanged
+//!  replace operator   remaining operators, newcomer        newcomer takes the free number   unchanged
+//!  add operators      all operators, newcomers             newcomers come last              raised if below the quorum
+//!  remove operators   remaining operators, their helpers   renumbered without gaps          the new quorum, or more
 //! ```
 
 use std::collections::BTreeMap;
@@ -20,7 +18,7 @@ use cluster::{
 };
 use qbft::{PeerIndex, minimum_threshold};
 
-use super::{OldCluster, Plan, Purpose, nodes};
+use super::{OldCluster, Plan, Purpose, nodes_by_index};
 
 /// A running cluster, as one node knows it.
 #[derive(Clone, Debug)]
@@ -53,7 +51,7 @@ pub enum Change {
         /// The signing threshold of the new cluster. `None` selects the quorum of the remaining operators.
         threshold: Option<u8>,
     },
-    /// Replace an operator, which does not take part.
+    /// Replace an operator. The operator that leaves does not take part in the ceremony.
     ReplaceOperator {
         /// The operator that leaves.
         leaving: PeerIndex,
@@ -164,7 +162,7 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        let dealers = outcome.dealers(old_threshold);
+        let dealers_check = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
         let Some((&me, _)) = own_node else {
@@ -173,7 +171,7 @@ impl Plan {
         let old_position = if joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
         // A problem with this node's own shares is reported before a lack of dealers.
-        dealers?;
+        dealers_check?;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
         let old = Box::new(OldCluster {
@@ -224,11 +222,13 @@ impl Outcome {
         match change {
             Change::Reshare => {}
             Change::AddValidators(addresses) => add_validators(&mut new_definition, addresses)?,
-            Change::AddOperators(enrs) if enrs.is_empty() => return Err(ChangeError::Nothing),
-            Change::AddOperators(enrs) if count + enrs.len() > usize::from(u8::MAX) => {
-                return Err(Error::NodeCount(count + enrs.len()).into());
-            }
             Change::AddOperators(enrs) => {
+                if enrs.is_empty() {
+                    return Err(ChangeError::Nothing);
+                }
+                if count + enrs.len() > usize::from(u8::MAX) {
+                    return Err(Error::NodeCount(count + enrs.len()).into());
+                }
                 joining = (count..count + enrs.len()).map(|position| PeerIndex(position as u8)).collect();
                 new_definition.operators.extend(enrs.iter().map(operator_entry));
                 new_definition.threshold =
@@ -239,35 +239,37 @@ impl Outcome {
                     return Err(ChangeError::NoSuchOperator(*leaving));
                 };
                 *operator = operator_entry(enr);
+                // The new operator takes the position of the operator that leaves.
                 joining = vec![*leaving];
             }
-            Change::RemoveOperators { leaving, helping, threshold } => {
-                return Outcome::of_removal(before, (leaving, helping), *threshold);
+            Change::RemoveOperators { leaving, helping, threshold: requested } => {
+                return Outcome::of_removal(before, (leaving, helping), *requested);
             }
         }
         if new_definition.operators.len() == 1 {
             return Err(ChangeError::SingleOperator);
         }
         let new_definition = finalize_definition(new_definition)?;
-        let nodes = nodes(&new_definition)?;
+        let nodes = nodes_by_index(&new_definition)?;
         let members = nodes.keys().copied().collect();
         Ok(Outcome { new_definition, nodes, joining, members })
     }
 
-    /// Removes the `leaving` operators from the definition. The `helping` operators still take part in the ceremony.
+    /// Returns the new definition and the roles in a ceremony that removes the `leaving` operators. The `helping` operators leave too, but
+    /// still take part in the ceremony.
     fn of_removal(
         before: &Definition,
         (leaving, helping): (&[PeerIndex], &[PeerIndex]),
         threshold: Option<u8>,
     ) -> Result<Outcome, ChangeError> {
-        let mut nodes = nodes(before)?;
+        let mut nodes = nodes_by_index(before)?;
         if let Some(unknown) = leaving.iter().chain(helping).find(|peer| !nodes.contains_key(peer)) {
             return Err(ChangeError::NoSuchOperator(*unknown));
         }
-        let members: Vec<PeerIndex> = nodes.keys().copied().filter(|peer| !leaving.contains(peer)).collect();
         if leaving.is_empty() {
             return Err(ChangeError::Nothing);
         }
+        let members: Vec<PeerIndex> = nodes.keys().copied().filter(|peer| !leaving.contains(peer)).collect();
         if members.is_empty() {
             return Err(ChangeError::NoOperator);
         }
@@ -303,22 +305,25 @@ fn threshold_after_adding(
 }
 
 /// Returns the threshold after operators are removed. A requested threshold must be at least the quorum, and below the number of operators.
-fn threshold_after_removing(operators: usize, threshold: Option<u8>) -> Result<u8, ChangeError> {
-    let minimum = minimum_threshold(operators);
-    match threshold {
-        None => Ok(minimum as u8),
-        Some(threshold) if (minimum..operators).contains(&usize::from(threshold)) => Ok(threshold),
-        Some(threshold) => Err(ChangeError::Threshold { threshold, operators, minimum }),
+fn threshold_after_removing(remaining: usize, requested: Option<u8>) -> Result<u8, ChangeError> {
+    let minimum = minimum_threshold(remaining);
+    let Some(threshold) = requested else { return Ok(minimum as u8) };
+    if (minimum..remaining).contains(&usize::from(threshold)) {
+        Ok(threshold)
+    } else {
+        Err(ChangeError::Threshold { threshold, operators: remaining, minimum })
     }
 }
 
 fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Result<(), ChangeError> {
+    // Only definitions after version 1.4 have addresses for each validator.
     let Addresses::Each(addresses) = &mut definition.addresses else { return Err(ChangeError::Version) };
     if new.is_empty() {
         return Err(ChangeError::Nothing);
     }
     addresses.extend_from_slice(new);
     definition.validator_count = addresses.len() as u64;
+    // This call only checks that the new validators' deposits are valid.
     definition.deposits_to_sign()?;
     Ok(())
 }

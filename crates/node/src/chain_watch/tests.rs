@@ -129,7 +129,7 @@ impl Scene {
     /// Stores what it is asked to.
     fn keeper(&self) -> Link {
         let file = self.file();
-        Link::to(move |request| {
+        Link::new(move |request| {
             let Request::StoreChain(json) = request else { panic!("the watch only stores chains") };
             file.write(&chain_file::parse(json.as_bytes(), NETWORK).expect("a chain"))
                 .expect("the disk works");

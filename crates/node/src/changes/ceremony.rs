@@ -28,7 +28,8 @@ const RETRY: Duration = Duration::from_secs(30);
 
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
-    /// This operator has helped to make the new shares and leaves the cluster. The field is the last epoch that its ledger has promised.
+    /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
+    /// sign. It is `None` if the ledger has not supplied that epoch.
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
@@ -49,10 +50,11 @@ pub(super) struct Ceremony {
 struct Running {
     task: AbortOnDropHandle<Result<Option<Ended>, setup::Error>>,
     /// Whether the task was started with a copy of the new lock from another operator.
-    has_finished_lock: bool,
+    has_supplied_lock: bool,
 }
 
 impl Ceremony {
+    /// Creates the state of the ceremony that the data directory names, if there is one, and starts to watch that ceremony's deadline.
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
@@ -82,8 +84,10 @@ impl Ceremony {
         !self.context.lock_rotation().journal().exists()
     }
 
+    /// Records on disk that the suggestion's ceremony has begun. The next call of [`Ceremony::poll`] starts the ceremony's task.
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
         self.context.lock_rotation().begin(id, &self.context.lock)?;
+        // The new state reads the suggestion's ID back from the disk, as it would after a restart.
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
@@ -102,28 +106,21 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        let lock_rotation = self.context.lock_rotation();
-        let has_finished_lock = lock_rotation.finished_lock().exists();
-        if let Some(running) = &mut self.running {
-            // If the operator has just supplied another operator's copy of the new lock, the task is restarted to use that copy.
-            let is_outdated = has_finished_lock && !running.has_finished_lock;
-            let result = (&mut running.task).now_or_never();
-            if result.is_some() || is_outdated {
-                self.running = None;
-            }
-            let task_result = result?.ok()?;
-            return self.handle_result(task_result);
+        // The operator can supply another operator's copy of the new lock, if this node has missed the end of the ceremony.
+        let has_supplied_lock = self.context.lock_rotation().finished_lock().exists();
+        if self.running.is_some() {
+            return self.poll_task(has_supplied_lock);
         }
         // The board lacks the ceremony's suggestion, so the ceremony waits until a peer sends the suggestion again.
         let Some(entry) = entry else {
-            let has_failed = self.is_over() && !self.has_new_lock();
-            return if has_failed { Some(Ended::Failed) } else { None };
+            return if self.is_over_without_lock() { Some(Ended::Failed) } else { None };
         };
         if self.is_over() {
             if self.has_new_lock() {
                 return None;
             }
             match entry.state(unix_now()) {
+                // The ceremony has no journal because it has yet to start. It is started below.
                 State::Agreed => {}
                 State::Done => return None,
                 _ => return Some(Ended::Failed),
@@ -133,18 +130,43 @@ impl Ceremony {
             let context = Arc::clone(&self.context);
             let text = Arc::clone(&self.text);
             let task =
-                take_part(context, (entry.id, entry.content().clone()), self.is_called_off.clone(), text);
+                take_part(context, entry.id, entry.content().clone(), self.is_called_off.clone(), text);
             self.running =
-                Some(Running { task: AbortOnDropHandle::new(tokio::spawn(task)), has_finished_lock });
+                Some(Running { task: AbortOnDropHandle::new(tokio::spawn(task)), has_supplied_lock });
         }
         None
+    }
+
+    /// Checks on the ceremony's running task. Returns `Some` if the ceremony has ended without a new lock for this node.
+    fn poll_task(&mut self, has_supplied_lock: bool) -> Option<Ended> {
+        let running = self.running.as_mut()?;
+        let is_supplied_lock_new = has_supplied_lock && !running.has_supplied_lock;
+        let Some(joined) = (&mut running.task).now_or_never() else {
+            if is_supplied_lock_new {
+                // Dropping the task aborts it. The next poll starts it again with the supplied lock.
+                self.running = None;
+            }
+            return None;
+        };
+        self.running = None;
+        // A task that has panicked is started again by the next poll.
+        let Ok(result) = joined else { return None };
+        self.handle_result(result)
+    }
+
+    /// Whether the ceremony has left neither a journal from which to resume, nor a new lock.
+    fn is_over_without_lock(&self) -> bool {
+        self.is_over() && !self.has_new_lock()
     }
 
     fn has_new_lock(&self) -> bool {
         self.context.lock_rotation().output().exists()
     }
 
-    /// Handles the result of the ceremony's task. After an error that leaves the ceremony open, schedules another attempt.
+    /// Handles the result of the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node.
+    ///
+    /// Returns `None` in two cases: the node has the new lock, or the ceremony can resume after an error. Another attempt is then
+    /// scheduled.
     fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
         let error = match result {
             Ok(ended) => return ended,
@@ -157,7 +179,7 @@ impl Ceremony {
             }
             error => error.to_string(),
         };
-        if self.is_over() && !self.has_new_lock() {
+        if self.is_over_without_lock() {
             tracing::warn!(
                 topic = "change",
                 why,
@@ -183,25 +205,38 @@ fn missing_lock_advice(context: &Context) -> String {
     )
 }
 
-/// Runs this node's part of the ceremony. Returns `None` if the node has got the new lock.
+/// Runs this node's part of the ceremony. Returns `None` if the node has got the new lock, and [`Ended::Left`] if the ceremony has removed
+/// this node's operator.
 async fn take_part(
     context: Arc<Context>,
-    (id, content): (Id, Content),
+    id: Id,
+    content: Content,
     call_off: CancellationToken,
     text: Arc<Mutex<Option<String>>>,
 ) -> Result<Option<Ended>, setup::Error> {
-    let preparing = Arc::clone(&context);
-    let options = tokio::task::spawn_blocking(move || ceremony_options(&preparing, &content)).await;
-    let options = options.map_err(|error| ceremony_error(&error))??;
+    let task_context = Arc::clone(&context);
+    let joined = tokio::task::spawn_blocking(move || ceremony_options(&task_context, &content)).await;
+    let options = match joined {
+        Ok(result) => result?,
+        Err(panic) => return Err(ceremony_error(&panic)),
+    };
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &text);
-    if ceremony::in_subprotocol(options, subprotocol, &mut report, CancellationToken::new()).await?.is_some()
-    {
+    let outcome =
+        ceremony::in_subprotocol(options, subprotocol, &mut report, CancellationToken::new()).await?;
+    let has_new_lock = outcome.is_some();
+    if has_new_lock {
         return Ok(None);
     }
-    let promised = context.ledger.promised_handover().await.ok().flatten();
-    Ok(Some(Ended::Left(promised.map(|handover| handover.last_epoch))))
+    // A successful ceremony gives no lock only to a leaving operator.
+    Ok(Some(Ended::Left(last_epoch_in_ledger(&context).await)))
+}
+
+/// Returns the epoch after which the ledger refuses to sign. Returns `None` if the ledger has no such limit, or cannot be asked.
+async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
+    let handover = context.ledger.promised_handover().await.ok().flatten()?;
+    Some(handover.last_epoch)
 }
 
 /// Calls the ceremony off shortly before the old key shares expire. Logs an error once per epoch if a ceremony that was called off does not
@@ -209,21 +244,23 @@ async fn take_part(
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
-    let mut was_called_off = false;
-    while !context.lock_rotation().output().exists() {
-        let promised = context.ledger.promised_handover().await.ok().flatten();
+    let has_new_lock = || context.lock_rotation().output().exists();
+    let is_ceremony_running = || context.lock_rotation().journal().exists();
+    let mut was_called_off_a_slot_ago = false;
+    while !has_new_lock() {
+        let last_epoch = last_epoch_in_ledger(&context).await;
         let epoch = context.epoch();
-        if promised.is_some_and(|handover| epoch.0 + SPARE_EPOCHS >= handover.last_epoch.0) {
+        let is_expiry_near = last_epoch.is_some_and(|last| epoch.0 + SPARE_EPOCHS >= last.0);
+        if is_expiry_near {
             call_off.cancel();
         }
         // The ceremony gets one slot to end after it was called off.
-        let was_called_off_earlier = was_called_off;
-        was_called_off = call_off.is_cancelled();
-        let is_stuck = was_called_off_earlier && context.lock_rotation().journal().exists();
+        let is_stuck = was_called_off_a_slot_ago && is_ceremony_running();
+        was_called_off_a_slot_ago = call_off.is_cancelled();
         if is_stuck && warned_in != Some(epoch) {
             warned_in = Some(epoch);
             let remedy = missing_lock_advice(&context);
-            let last_epoch_of_the_old_shares = promised.map(|handover| handover.last_epoch.0);
+            let last_epoch_of_the_old_shares = last_epoch.map(|last| last.0);
             tracing::error!(
                 topic = "change",
                 last_epoch_of_the_old_shares,
@@ -257,47 +294,67 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
     }
 }
 
+/// Checks that this node can begin a ceremony for `content`.
+fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), setup::Error> {
+    let paths = context.config.replaced_paths();
+    paths.require_replaceable()?;
+    // A newcomer runs no doppelganger check, and signs at once. The other nodes would take its signatures as a sign that the cluster has
+    // passed the check, and would end their own checks early.
+    let adds_operators = !content.newcomers(&context.lock).is_empty();
+    let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
+    if adds_operators && is_doppelganger_check_running {
+        return Err(ceremony_error(
+            &"its doppelganger check still watches whether another client signs with the validators' keys",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the usable addresses of the operators that the change adds.
+fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
+    let mut addresses = Vec::new();
+    for (peer, newcomer) in content.newcomers(lock) {
+        let usable = newcomer.addresses.iter().filter(|address| setup::joining::is_usable_address(address));
+        addresses.extend(usable.map(|address| PeerAddress { peer: peer.0, address: address.clone() }));
+    }
+    addresses
+}
+
 /// Opens this node's key shares and builds the options of the ceremony for `content`.
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    let paths = config.replaced_paths();
-    // These checks apply only to a new ceremony. A ceremony that has begun must be able to resume, even if only to be called off.
-    if !lock_rotation.journal().exists() {
-        paths.require_replaceable()?;
-        // Newcomers run no doppelganger check, and their signatures would end the check of the other nodes.
-        if !content.newcomers(lock).is_empty() && paths.data.node_state().wait.is_some() {
-            return Err(ceremony_error(
-                &"its doppelganger check still watches whether another client signs with the validators' keys",
-            ));
-        }
+    // A ceremony that has begun is not checked again. It must be able to resume, even if only to be called off.
+    let has_begun = lock_rotation.journal().exists();
+    if !has_begun {
+        check_ready_for_ceremony(context, content)?;
     }
-    let change = content.ceremony().map_err(|why| ceremony_error(&why))?;
-    let change = change.ok_or_else(|| ceremony_error(&"the change needs none"))?;
-    let own = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
-    let (shares, passphrase) = protection::open_shares(context.keystores(paths.keystores), lock, own)
-        .map_err(|why| {
+    let Some(change) = content.ceremony().map_err(|why| ceremony_error(&why))? else {
+        // The suggestion keeps the lock, so there is no ceremony to hold.
+        return Err(ceremony_error(&"the change needs none"));
+    };
+    let own_share = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
+    let keystores = context.keystores(config.replaced_paths().keystores);
+    let (shares, keystore_passphrase) =
+        protection::open_shares(keystores, lock, own_share).map_err(|why| {
             ceremony_error(&format!(
                 "{why}. If `phalanx keys` has changed the keystores since the node's start, restart the node"
             ))
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
-    let running = (Lock::clone(lock), network, context.key.clone());
+    let present_cluster = (Lock::clone(lock), network, context.key.clone());
     let plan = shares
-        .plan_change(running, change, Compatibility::PhalanxOnly)
+        .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // If the keystores need no passphrase, the journal of a resumed ceremony may still need the configured passphrase.
-    let passphrase = passphrase.or_else(|| {
+    // The keystores may have had a passphrase when the ceremony began, and have none now. The journal is then still encrypted with the
+    // configured passphrase.
+    let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed =
             custody::KeyCeremony::needs(&configured, &lock_rotation.journal(), &context.key, plan.id());
         if is_needed { Some(configured) } else { None }
     });
-    let mut newcomers = Vec::new();
-    for (peer, newcomer) in content.newcomers(lock) {
-        let usable = newcomer.addresses.iter().filter(|address| setup::joining::is_usable_address(address));
-        newcomers.extend(usable.map(|address| PeerAddress { peer: peer.0, address: address.clone() }));
-    }
+    let newcomers = newcomer_addresses(content, lock);
     addresses::prepare(config, lock, &plan, &newcomers)?;
     let finished_lock = Some(lock_rotation.finished_lock()).filter(|path| path.exists());
     Ok(Options {

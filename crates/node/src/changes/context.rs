@@ -20,7 +20,7 @@ use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
 use crate::heard::Heard;
 use crate::keeper::link::Link;
-use crate::keeper::openness::Open;
+use crate::keeper::openness::UnconfinedReason;
 use crate::restart::RestartRequest;
 
 /// The handles and state of a running node that the tasks for cluster changes share.
@@ -36,9 +36,10 @@ pub(crate) struct Context {
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
     pub(crate) ledger: CustodyHandle,
+    /// The connection to the keeper, which is the process that holds the key shares and the ledger.
     pub(crate) keeper: Link,
-    /// Why the node runs unconfined in the keeper's process, or `None` if it is confined.
-    pub(crate) open: Option<Open>,
+    /// The reason why the node runs outside its sandbox, in the same process as the key shares. `None` if the node runs in the sandbox.
+    pub(crate) open: Option<UnconfinedReason>,
     pub(crate) ends: KnownEnds,
     pub(crate) heard: Heard,
     /// Whether this process has started from a restored backup.
@@ -50,7 +51,7 @@ pub(crate) struct Context {
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// The queue through which new registrations reach the node's task for fee recipients, as a peer's registrations do.
+    /// The input queues of the task for fee recipients, one queue per node. New registrations of this node go into this node's queue.
     pub(crate) fee_news: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,

@@ -11,14 +11,15 @@ use earnings::FileError;
 use store::names;
 
 use crate::Config;
-use crate::keeper::openness::{Open, has_run_confined};
+use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 
 /// The first argument with which this program writes the rows of a history. The second one is the history's path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
 /// The history that has to be rebuilt before this node uses it. An operator who has turned confinement off may lack the means for that.
-pub(crate) fn untrusted_history(config: &Config, open: Option<&Open>) -> Option<PathBuf> {
-    let is_untrusted = open.is_some_and(|open| *open != Open::Setting) && has_run_confined(&config.data);
+pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
+    let is_untrusted =
+        open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
     let path = config.data.path(names::EARNINGS);
     (is_untrusted && path.exists()).then_some(path)
 }
@@ -58,7 +59,7 @@ pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
     }
     // SQLite writes to the file when it undoes an interrupted change.
     let files = earnings::files(path);
-    confinement::go_on_confined(|path| {
+    confinement::confine_if_supported(|path| {
         files.iter().any(|file| file == path).then_some(confinement::Right::Write)
     })?;
     earnings::export_rows(path, io::BufWriter::new(io::stdout().lock()))

@@ -46,7 +46,7 @@ const MOST_REFUSALS: usize = 32;
 pub struct Program {
     /// The arguments with which this program is run again.
     pub arguments: Vec<OsString>,
-    /// The keeper's first message to the child process, where [`Child::begin`] returns it.
+    /// The keeper's first message to the child process. [`Child::begin`] returns this message in the child.
     pub greeting: serde_json::Value,
     /// The file of the log.
     pub log: Option<PathBuf>,
@@ -66,9 +66,6 @@ pub(crate) async fn run(
     let (log, their_log) = io::pipe()?;
     // Run `/proc/self/exe` instead of the program's path, because an update may have replaced the file at that path.
     let mut command = tokio::process::Command::new("/proc/self/exe");
-    let is_inherited = |name: &str| {
-        VARIABLES.split(' ').any(|known| name == known || (known.ends_with('_') && name.starts_with(known)))
-    };
     let variables =
         std::env::vars_os().filter(|(name, _)| is_inherited(&name.to_string_lossy().to_ascii_uppercase()));
     command.arg0("phalanx-node").args(program.arguments).env_clear().envs(variables).kill_on_drop(true);
@@ -77,6 +74,7 @@ pub(crate) async fn run(
         .stdout(their_broker)
         .stderr(Stdio::from(their_log))
         .spawn()?;
+    // The command still holds the child's ends of the sockets and the pipe. Close them, so that our ends notice when the child exits.
     drop(command);
 
     let files = Files::of(config, program.log.as_deref());
@@ -87,16 +85,16 @@ pub(crate) async fn run(
     })?;
     let (logging, log_has_ended) = oneshot::channel::<()>();
     std::thread::Builder::new().name("node's log".to_owned()).spawn(move || {
-        pass_on(log, io::stderr());
+        forward_log(log, io::stderr());
         drop(logging);
     })?;
     requests.set_nonblocking(true)?;
     let mut requests = tokio::net::UnixStream::from_std(requests)?;
     // A failed write means that the child has already ended. The child's log then shows the cause.
     let _ = requests.write_all(&link::encode(&program.greeting)).await;
-    // Serve the requests in a spawned task, which can continue on the worker thread that receives a message.
+    // Serve the requests in a spawned task. Tokio can run that task on the thread that receives a request, which saves waking this thread.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
-    let part_has_ended = async {
+    let reason_if_service_fails = async {
         let part = tokio::select! {
             _ = files_have_ended => "its files",
             ended = &mut serving => match ended {
@@ -127,7 +125,7 @@ pub(crate) async fn run(
     let exit_reason = tokio::select! {
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
-        exit_reason = part_has_ended => exit_reason,
+        exit_reason = reason_if_service_fails => exit_reason,
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
@@ -138,12 +136,24 @@ pub(crate) async fn run(
     Ok(exit_reason)
 }
 
+/// Whether the node inherits the environment variable `name`, which must be in upper case.
+fn is_inherited(name: &str) -> bool {
+    VARIABLES.split(' ').any(|listed| {
+        let is_prefix = listed.ends_with('_');
+        if is_prefix { name.starts_with(listed) } else { name == listed }
+    })
+}
+
 /// Runs the file broker for the node. Logs each refused path once, up to `MOST_REFUSALS` paths.
 fn serve_files(socket: &OwnedFd, files: &Files) {
     let logged_paths = parking_lot::Mutex::new(BTreeSet::new());
     let log_refusal = |path: &Path| {
         let mut logged_paths = logged_paths.lock();
-        if logged_paths.len() < MOST_REFUSALS && logged_paths.insert(path.to_owned()) {
+        if logged_paths.len() >= MOST_REFUSALS {
+            return;
+        }
+        let is_new = logged_paths.insert(path.to_owned());
+        if is_new {
             tracing::warn!(
                 topic = "keeper",
                 ?path,
@@ -154,18 +164,22 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
     confinement::serve(socket, |path| files.right(path), log_refusal);
 }
 
-/// Copies the node's log line by line, and escapes control characters. If the output stalls, the node's logger drops lines and counts them.
-fn pass_on(from: impl Read, mut to: impl Write) {
+/// Copies the node's log line by line, and escapes control characters. Returns when the log ends or cannot be read.
+fn forward_log(from: impl Read, mut to: impl Write) {
     let mut from = io::BufReader::new(from);
     let mut line = Vec::new();
-    while from.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
+    loop {
+        let read = from.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line);
+        if matches!(read, Ok(0) | Err(_)) {
+            return;
+        }
         // Ignore write errors, because the node must keep running even without a log.
         let _ = to.write_all(crate::error::as_text(&String::from_utf8_lossy(&line)).as_bytes());
         line.clear();
     }
 }
 
-/// The process that a keeper has started, before it runs its node.
+/// A keeper's child process that is not yet confined, and does not yet run the node.
 pub struct Child {
     requests: UnixStream,
     broker: OwnedFd,
@@ -181,11 +195,13 @@ impl Child {
         // This call fails unless standard input is a socket, which a keeper would have passed.
         rustix::net::getsockname(io::stdin())?;
         confinement::detach(c"phalanx-node")?;
+        // The keeper has connected standard input to its request socket, and standard output to its file broker.
         let mut requests = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut length = [0; 4];
         requests.read_exact(&mut length)?;
         let greeting = serde_json::from_reader((&requests).take(u32::from_be_bytes(length).into()))?;
-        Ok((Child { requests, broker: io::stdout().as_fd().try_clone_to_owned()? }, greeting))
+        let broker = io::stdout().as_fd().try_clone_to_owned()?;
+        Ok((Child { requests, broker }, greeting))
     }
 
     /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). `secrets` lists the files, other than the
@@ -196,7 +212,7 @@ impl Child {
     pub fn confine(self, config: &Config, secrets: &[PathBuf]) -> io::Result<UnixStream> {
         https::keep_system_certificates();
         confinement::enter(self.broker, &files::readable(config, secrets))?;
-        confinement::stop_without_pulse()?;
+        confinement::start_pulse_watchdog()?;
         Ok(self.requests)
     }
 }
@@ -208,7 +224,7 @@ mod tests {
     #[test]
     fn the_log_of_a_node_keeps_its_colours_and_cannot_steer_a_terminal() {
         let mut shown = Vec::new();
-        pass_on(&b"\x1b[33m WARN\x1b[0m a\tb\n\x1b]52;c;AA\x07\x1b[6n\r\xc2\x9b2J\n"[..], &mut shown);
+        forward_log(&b"\x1b[33m WARN\x1b[0m a\tb\n\x1b]52;c;AA\x07\x1b[6n\r\xc2\x9b2J\n"[..], &mut shown);
         assert_eq!(
             String::from_utf8_lossy(&shown),
             "\x1b[33m WARN\x1b[0m a\tb\n\\u{1b}]52;c;AA\\u{7}\\u{1b}[6n\\r\\u{9b}2J\n"

@@ -1,4 +1,4 @@
-//! Which files a confined node gets from its keeper. `store::names` decides for the data directory.
+//! Decides which files a confined node may use. The rights to the files in the data directory come from the table in `store::names`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,9 +9,9 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// The system files that name resolution and the C library read. The broker opens these files, because a Landlock rule would stop applying
-/// when DHCP replaces a file.
-const OF_SYSTEM: [&str; 10] = [
+/// System files that the C library reads, mostly to resolve host names. The broker opens these files, because a Landlock rule would stop
+/// applying when DHCP replaces a file.
+const SYSTEM_FILES: [&str; 10] = [
     "/etc/resolv.conf",
     "/etc/hosts",
     "/etc/host.conf",
@@ -43,9 +43,9 @@ const READABLE: [&str; 9] = [
 
 /// The file access rights of a confined node. All paths are absolute.
 pub(super) struct Files {
-    named: BTreeMap<PathBuf, Right>,
+    rights_by_path: BTreeMap<PathBuf, Right>,
     /// Directories whose files the node may write.
-    writable: Vec<PathBuf>,
+    writable_directories: Vec<PathBuf>,
     changes: PathBuf,
     former_locks: PathBuf,
 }
@@ -54,67 +54,78 @@ impl Files {
     /// Derives the node's access rights from its configuration and from the table in `store::names`.
     pub(super) fn of(config: &Config, log: Option<&Path>) -> Files {
         let data = &config.data;
-        let path = |name| match name {
+        let path_of = |name| match name {
             names::PRIVATE_KEY => absolute(&config.private_key_file),
             names::FEE_OVERRIDES => absolute(&config.overrides_file),
-            name => absolute(&data.path(name)),
+            _ => absolute(&data.path(name)),
         };
-        let mut named = BTreeMap::new();
+        let mut rights_by_path = BTreeMap::new();
         for file in tls_files(config) {
-            named.insert(absolute(file), Right::Read);
+            rights_by_path.insert(absolute(file), Right::Read);
         }
-        for file in OF_SYSTEM {
-            named.insert(absolute(Path::new(file)), Right::Read);
+        for file in SYSTEM_FILES {
+            rights_by_path.insert(absolute(Path::new(file)), Right::Read);
         }
-        named.extend(log.map(|log| (absolute(log), Right::Append)));
+        rights_by_path.extend(log.map(|log| (absolute(log), Right::Append)));
         for directory in ["/run", "/var/run"] {
-            named.extend(NAME_SERVICES.map(|socket| (Path::new(directory).join(socket), Right::Connect)));
+            rights_by_path
+                .extend(NAME_SERVICES.map(|socket| (Path::new(directory).join(socket), Right::Connect)));
         }
-        let mut writable = Vec::new();
+        let mut writable_directories = Vec::new();
         for row in names::TABLE {
             let right = match (row.access, row.shape) {
                 (Access::Closed, _) => continue,
                 (Access::Read, _) => Right::Read,
                 (Access::Delete, _) => Right::Delete,
                 (Access::Write, Shape::File) => Right::Write,
-                (Access::Write, Shape::Directory) => {
-                    writable.push(path(row.name));
-                    Right::Directory
-                }
+                (Access::Write, Shape::Directory) => Right::Directory,
+                // The files in such a directory have different rights, which `Files::right` decides.
                 (Access::Parts, _) => Right::Directory,
             };
-            named.insert(path(row.name), right);
+            if matches!((row.access, row.shape), (Access::Write, Shape::Directory)) {
+                writable_directories.push(path_of(row.name));
+            }
+            rights_by_path.insert(path_of(row.name), right);
         }
-        let watermarks = path(names::PEER_WATERMARKS);
-        named.insert(
+        let watermarks = path_of(names::PEER_WATERMARKS);
+        rights_by_path.insert(
             watermarks.parent().unwrap_or(&watermarks).join(names::PEER_WATERMARKS_DRAFT),
             Right::Write,
         );
-        named.extend(earnings::files(&path(names::EARNINGS)).into_iter().map(|file| (file, Right::Write)));
+        rights_by_path
+            .extend(earnings::files(&path_of(names::EARNINGS)).into_iter().map(|file| (file, Right::Write)));
         // To make a write durable, the node has to open and sync the file's directory.
-        let writable_files = named.iter().filter(|(_, right)| **right == Right::Write);
+        let writable_files = rights_by_path.iter().filter(|(_, right)| **right == Right::Write);
         let parents: Vec<PathBuf> =
             writable_files.filter_map(|(path, _)| path.parent()).map(Path::to_owned).collect();
         for parent in parents {
-            named.entry(parent).or_insert(Right::Read);
+            rights_by_path.entry(parent).or_insert(Right::Read);
         }
-        Files { named, writable, changes: path(names::CHANGES), former_locks: path(names::FORMER_LOCKS) }
+        Files {
+            rights_by_path,
+            writable_directories,
+            changes: path_of(names::CHANGES),
+            former_locks: path_of(names::FORMER_LOCKS),
+        }
     }
 
     /// Returns the node's right to `path`, or `None` if the node has no access.
     pub(super) fn right(&self, path: &Path) -> Option<Right> {
-        if let Some(right) = self.named.get(path) {
+        if let Some(right) = self.rights_by_path.get(path) {
             return Some(*right);
         }
         // `file_name` is `None` for a path that ends with `..`, so such a path gets no right.
         let parent = path.parent()?;
         let name = path.file_name()?.to_str()?;
-        let grandparent = parent.file_name().and(parent.parent());
-        let drafted = store::directory::drafted(name).map(|name| parent.join(name));
-        if self.writable.iter().any(|directory| directory == parent) {
+        // For the same reason, a parent that ends with `..` has no grandparent.
+        let grandparent = if parent.file_name().is_some() { parent.parent() } else { None };
+        if self.writable_directories.iter().any(|directory| directory == parent) {
             return Some(Right::Write);
         }
-        let is_draft_of_writable = drafted.is_some_and(|file| self.named.get(&file) == Some(&Right::Write));
+        // A file is replaced by renaming a temporary file, its *draft*. The node may write the draft of any file that it may write.
+        let target_of_draft = store::directory::drafted(name).map(|target_name| parent.join(target_name));
+        let is_draft_of_writable =
+            target_of_draft.is_some_and(|file| self.rights_by_path.get(&file) == Some(&Right::Write));
         if is_draft_of_writable {
             return Some(Right::Write);
         }
@@ -157,11 +168,17 @@ pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     // A path may not exist yet, so resolve the links of its nearest existing ancestor.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
-    let secrets: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();
-    let contains_no_secret = |place: &PathBuf| {
-        place.canonicalize().is_ok_and(|place| !secrets.iter().any(|secret| secret.starts_with(&place)))
-    };
-    READABLE.into_iter().map(PathBuf::from).filter(contains_no_secret).collect()
+    let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();
+    let mut allowed = Vec::new();
+    for candidate in READABLE.map(PathBuf::from) {
+        // Skip a path that this system does not have.
+        let Ok(resolved) = candidate.canonicalize() else { continue };
+        let contains_protected_file = protected.iter().any(|file| file.starts_with(&resolved));
+        if !contains_protected_file {
+            allowed.push(candidate);
+        }
+    }
+    allowed
 }
 
 fn absolute(path: &Path) -> PathBuf {

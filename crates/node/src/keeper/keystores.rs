@@ -15,9 +15,9 @@ use crate::Error;
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
-/// The minimum time between two announcements of newly decrypted key shares. Announcements are batched, because the cost of each one grows
-/// with the total number of shares.
-const BETWEEN_USES: Duration = Duration::from_millis(200);
+/// The minimum time between two notifications to the node that more key shares are decrypted. Each notification lists all usable shares, so
+/// sending one per share would be slow.
+const BETWEEN_NOTIFICATIONS: Duration = Duration::from_millis(200);
 
 const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to sign for these";
 
@@ -49,21 +49,18 @@ impl Keystores {
         let mut unused: Vec<SignerFileError> = broken;
         let mut count = 0;
         for (path, declared) in found.declared() {
-            let is_of_cluster = match declared {
-                Some(key) => keyring.validator_of(&key).map(drop),
-                None => Ok(()),
+            // A keystore that declares no public key may be ours. Only decrypting it will tell.
+            let mismatch = declared.and_then(|key| keyring.validator_of(&key).err());
+            let Some(why) = mismatch else {
+                count += 1;
+                continue;
             };
-            match is_of_cluster {
-                Ok(()) => count += 1,
-                Err(why) => {
-                    let is_whole = matches!(why, SignerFileError::WholeKey { .. });
-                    let why = SignerFileError::InFile { path: path.to_owned(), why: Box::new(why) };
-                    if is_whole {
-                        return Err(why.into());
-                    }
-                    unused.push(why);
-                }
+            let is_whole_key = matches!(why, SignerFileError::WholeKey { .. });
+            let error = SignerFileError::InFile { path: path.to_owned(), why: Box::new(why) };
+            if is_whole_key {
+                return Err(error.into());
             }
+            unused.push(error);
         }
         if count == 0 {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
@@ -75,10 +72,10 @@ impl Keystores {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
         };
-        if !found.declared().any(|(path, _)| has_classic_name(path))
-            && found.own_passwords().0 == 0
-            && !found.accepts_passphrase()
-        {
+        let has_classic_files = found.declared().any(|(path, _)| has_classic_name(path));
+        let (with_own_password, _) = found.own_passwords();
+        let must_test_passphrase = with_own_password == 0 && !has_classic_files;
+        if must_test_passphrase && !found.accepts_passphrase() {
             let why =
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
             return Err(Error::Setting { flag: "--validator-keys-password-file", why });
@@ -89,20 +86,20 @@ impl Keystores {
 
     /// Gives the keyring to `custody`, which can sign with each key share as soon as the share is decrypted.
     pub(crate) fn hand_to(&self, custody: &Custody, spec: Arc<Spec>) {
-        custody.hold(&self.keyring, spec);
+        custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores for a trial start. If any validator is left without a key share, returns the errors of the unusable
-    /// keystores.
+    /// Decrypts all keystores, to test whether the node could start. If any validator is left without a key share, returns the errors of
+    /// the unusable keystores.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
         let failures = parking_lot::Mutex::new(self.unused);
         self.keyring.fill(&self.directory, 1, |added| failures.lock().extend(added.err()));
-        if self.keyring.missing().is_empty() {
+        let missing = self.keyring.missing().len();
+        if missing == 0 {
             return Vec::new();
         }
-        let missing = self.keyring.missing().len();
         if failures.lock().is_empty() {
             tracing::warn!(
                 topic = "sign",
@@ -110,7 +107,8 @@ impl Keystores {
                 "some validators have no keystore: {OTHERS_HAVE_TO_SIGN}"
             );
         }
-        let is_locked = self.directory.own_passwords().1 > 0 && !self.directory.accepts_passphrase();
+        let (_, without_own_password) = self.directory.own_passwords();
+        let is_locked = without_own_password > 0 && !self.directory.accepts_passphrase();
         let mut reasons = Vec::new();
         if is_locked {
             reasons.push(PASSPHRASE_WRONG.to_owned());
@@ -120,15 +118,18 @@ impl Keystores {
     }
 
     /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, and logged at the start.
-    pub(crate) fn open_ahead(&self) {
-        self.keyring.fill(&self.directory, std::thread::available_parallelism().map_or(1, usize::from), drop);
+    pub(crate) fn decrypt_ahead(&self) {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        self.keyring.fill(&self.directory, threads, |_ignored_result| {});
     }
 
-    /// Decrypts the keystores, and leaves one processor free for the node's duties. Returns whether any keystore was decrypted.
+    /// Decrypts the keystores, and leaves one processor free for the node's duties. Returns whether the node has at least one key share
+    /// afterwards.
     ///
     /// `on_usable` is called when more key shares can sign. `on_report` may be expensive, and is called only with each progress report and
     /// at the end.
     pub(crate) fn decrypt(self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
+        // `decrypt_ahead` may have done all the work already.
         if self.keyring.missing().is_empty() {
             tracing::info!(
                 topic = "sign",
@@ -140,26 +141,26 @@ impl Keystores {
             return true;
         }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let ready = AtomicUsize::new(0);
+        let decrypted_count = AtomicUsize::new(0);
         let began = Instant::now();
         let last_report = parking_lot::Mutex::new(began);
-        let next_use = parking_lot::Mutex::new(began);
+        let next_notification = parking_lot::Mutex::new(began);
         self.keyring.fill(&self.directory, processors.saturating_sub(1), |added| {
             match added {
                 Ok(_) => {
-                    ready.fetch_add(1, Ordering::Relaxed);
-                    let mut next_use = next_use.lock();
-                    if Instant::now() >= *next_use {
+                    decrypted_count.fetch_add(1, Ordering::Relaxed);
+                    let mut due = next_notification.lock();
+                    if Instant::now() >= *due {
                         on_usable();
-                        *next_use = Instant::now() + BETWEEN_USES;
+                        *due = Instant::now() + BETWEEN_NOTIFICATIONS;
                     }
                 }
                 Err(why) => tracing::error!(topic = "sign", %why, "a keystore is not used"),
             }
-            let mut last_report = last_report.lock();
-            if last_report.elapsed() >= BETWEEN_REPORTS {
-                *last_report = Instant::now();
-                let ready = ready.load(Ordering::Relaxed);
+            let mut reported_at = last_report.lock();
+            if reported_at.elapsed() >= BETWEEN_REPORTS {
+                *reported_at = Instant::now();
+                let ready = decrypted_count.load(Ordering::Relaxed);
                 tracing::info!(
                     topic = "sign",
                     ready,
@@ -169,19 +170,21 @@ impl Keystores {
                 on_report();
             }
         });
-        let ready = ready.load(Ordering::Relaxed);
+        let ready = decrypted_count.load(Ordering::Relaxed);
         let took_ms = began.elapsed().as_millis();
         let missing = self.keyring.missing().len();
-        match missing {
-            0 => tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares"),
-            _ if ready == 0 => tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED),
-            _ => tracing::warn!(
+        if missing == 0 {
+            tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares");
+        } else if ready == 0 {
+            tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED);
+        } else {
+            tracing::warn!(
                 topic = "sign",
                 ready,
                 missing,
                 took_ms,
                 "this node signs with its own key shares, but has none of some validators: {OTHERS_HAVE_TO_SIGN}"
-            ),
+            );
         }
         on_report();
         ready > 0

@@ -24,8 +24,10 @@ use crate::error::Failure;
 /// The longest message. The watermarks of 100,000 validators take 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
-/// The limit on concurrent requests in the keeper, and on messages queued for the socket. A node makes only a few requests per slot.
-const AT_ONCE: usize = 256;
+/// The maximum number of requests that the keeper handles at the same time. A node makes only a few requests per slot.
+const MAX_CONCURRENT_REQUESTS: usize = 256;
+/// The maximum number of messages that wait to be written to the socket.
+const MAX_QUEUED_MESSAGES: usize = 256;
 
 type Reply = Result<Answer, Failure>;
 
@@ -34,7 +36,8 @@ type Reply = Result<Answer, Failure>;
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
 impl Link {
-    pub(crate) fn to(answer: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static) -> Link {
+    /// Creates a link that passes each request to the function `answer`.
+    pub(crate) fn new(answer: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static) -> Link {
         Link(Arc::new(answer))
     }
 
@@ -57,7 +60,7 @@ impl Link {
             }
             waiting_for_reader.lock().take();
         });
-        Link::to(move |request| {
+        Link::new(move |request| {
             let number = numbers.fetch_add(1, Ordering::Relaxed);
             let sender = sender.clone();
             let waiting = Arc::clone(&waiting);
@@ -85,7 +88,7 @@ impl Link {
             };
             // Remove the finished tasks, and wait if too many are still running.
             while tasks.try_join_next().is_some() {}
-            if tasks.len() >= AT_ONCE {
+            if tasks.len() >= MAX_CONCURRENT_REQUESTS {
                 tasks.join_next().await;
             }
             let reply = self.ask(request);
@@ -114,13 +117,13 @@ impl Link {
             _ => None,
         };
         let ask_keeper = move |request| link.ask(Request::Custody(request)).map(custody_answer).boxed();
-        CustodyHandle::through(ask_keeper, spec)
+        CustodyHandle::new(ask_keeper, spec)
     }
 }
 
 /// Spawns the task that writes queued messages to the socket. With a separate task, a cancelled caller cannot leave a half-written message.
 fn start_writing(writer: impl AsyncWrite + Send + 'static) -> mpsc::Sender<Vec<u8>> {
-    let (sender, mut messages) = mpsc::channel::<Vec<u8>>(AT_ONCE);
+    let (sender, mut messages) = mpsc::channel::<Vec<u8>>(MAX_QUEUED_MESSAGES);
     tokio::spawn(async move {
         let mut writer = std::pin::pin!(writer);
         while let Some(message) = messages.recv().await {

@@ -1,5 +1,10 @@
-//! Decides whether a node runs confined. A node runs unconfined only because of a setting, the operator's consent, or a system that has
-//! never been able to confine it. An intruder in a confined node can cause none of these conditions.
+//! Decides whether a node runs confined. There are only three causes of an unconfined start:
+//!
+//! - A setting rules confinement out.
+//! - The operator has approved a ceremony, or has restored a backup.
+//! - The system does not support confinement, and the node has never run confined.
+//!
+//! An intruder in a confined node can bring about none of these causes.
 
 use std::fmt;
 use std::io;
@@ -16,9 +21,9 @@ const AS_ROOT: &[u8] = b"root\n";
 /// The content of [`names::RAN_CONFINED`] after a start as a user other than root.
 const AS_USER: &[u8] = b"user\n";
 
-/// The reason why a node runs *open*, which means unconfined and in the same process as its key shares.
+/// The reason why a node runs unconfined, in the same process as its key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Open {
+pub enum UnconfinedReason {
     /// The operator has turned confinement off.
     Setting,
     /// The system does not support confinement. The string says why.
@@ -28,26 +33,28 @@ pub enum Open {
     KeyManager,
     /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
     Pipe,
-    /// The operator has approved a ceremony, and the node has not switched yet.
+    /// The operator has approved a key ceremony, and the node has not yet switched to the new cluster lock.
     Ceremony,
-    /// The node has the recovery secret of a backup.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. A confined node must never see key
+    /// shares.
     Recovery,
 }
 
-impl Open {
+impl UnconfinedReason {
     /// Returns the reason why a node with this configuration would start unconfined, or `None` if the node would be confined.
     ///
     /// # Errors
     /// Confinement is required but impossible, or the system lacks a resource to test for confinement.
-    pub fn of(config: &Config) -> Result<Option<Open>, Error> {
-        Open::decide(config, confinement::obstacle)
+    pub fn of(config: &Config) -> Result<Option<UnconfinedReason>, Error> {
+        UnconfinedReason::decide(config, confinement::obstacle)
     }
 
+    /// Works like [`UnconfinedReason::of`]. `obstacle` returns why the system cannot confine a process, or `None` if it can.
     fn decide(
         config: &Config,
         obstacle: impl FnOnce() -> io::Result<Option<String>>,
-    ) -> Result<Option<Open>, Error> {
-        if let Some(open) = Open::by_settings(config) {
+    ) -> Result<Option<UnconfinedReason>, Error> {
+        if let Some(open) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
                 return Err(Error::Setting {
                     flag: "--require-confinement",
@@ -56,11 +63,15 @@ impl Open {
             }
             return Ok(Some(open));
         }
-        let temporary_reason = Open::for_a_while(&config.data);
-        let Some(why) = obstacle().map_err(Error::Confinement)? else { return Ok(temporary_reason) };
+        let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
+        let Some(why) = obstacle().map_err(Error::Confinement)? else {
+            // The system supports confinement.
+            return Ok(temporary_reason);
+        };
         // A node that has run confined must not silently lose its confinement, because an intruder might have caused the obstacle.
-        if !config.requires_confinement && !has_run_confined(&config.data) {
-            return Ok(Some(Open::System(why)));
+        let must_be_confined = config.requires_confinement || has_run_confined(&config.data);
+        if !must_be_confined {
+            return Ok(Some(UnconfinedReason::System(why)));
         }
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
@@ -68,55 +79,58 @@ impl Open {
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
 
-    fn by_settings(config: &Config) -> Option<Open> {
+    fn by_settings(config: &Config) -> Option<UnconfinedReason> {
         if !config.confines {
-            return Some(Open::Setting);
+            return Some(UnconfinedReason::Setting);
         }
         if config.switch_keymanager.is_some() {
-            return Some(Open::KeyManager);
+            return Some(UnconfinedReason::KeyManager);
         }
-        if is_pipe(config.data.lock()) || is_pipe(&config.private_key_file) {
-            return Some(Open::Pipe);
+        if is_special_file(config.data.lock()) || is_special_file(&config.private_key_file) {
+            return Some(UnconfinedReason::Pipe);
         }
         None
     }
 
-    /// Returns a temporary reason to run unconfined, if there is one: a recovery or an approved ceremony.
-    pub(crate) fn for_a_while(data: &DataDirectory) -> Option<Open> {
+    /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony. A ceremony counts from its approval, and
+    /// for as long as its output waits in the directory `names::NEXT`.
+    pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
-            return Some(Open::Recovery);
+            return Some(UnconfinedReason::Recovery);
         }
         if changes::has_approved_ceremony(data, unix_now()) || data.path(names::NEXT).exists() {
-            return Some(Open::Ceremony);
+            return Some(UnconfinedReason::Ceremony);
         }
         None
     }
 
-    /// Whether this reason is temporary, so that the node will confine itself again.
-    pub fn ends(&self) -> bool {
-        matches!(self, Open::Ceremony | Open::Recovery)
+    /// Whether this reason to run unconfined is temporary, so that the node will confine itself again.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, UnconfinedReason::Ceremony | UnconfinedReason::Recovery)
     }
 }
 
-impl fmt::Display for Open {
+impl fmt::Display for UnconfinedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the network code runs in one process with the key shares")?;
         match self {
-            Open::Setting => f.write_str(", because of --confine=false"),
-            Open::System(why) => write!(f, ", because {why}"),
-            Open::KeyManager => f.write_str(
+            UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
+            UnconfinedReason::System(why) => write!(f, ", because {why}"),
+            UnconfinedReason::KeyManager => f.write_str(
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),
-            Open::Pipe => f.write_str(", because --lock-file or --private-key-file is no plain file"),
-            Open::Ceremony => f.write_str(" until the approved change of the cluster is over"),
-            Open::Recovery => f.write_str(" until the restored node has caught up with its cluster"),
+            UnconfinedReason::Pipe => f.write_str(", because --lock-file or --private-key-file is no plain file"),
+            UnconfinedReason::Ceremony => f.write_str(" until the approved change of the cluster is over"),
+            UnconfinedReason::Recovery => f.write_str(" until the restored node has caught up with its cluster"),
         }
     }
 }
 
-fn is_pipe(path: &Path) -> bool {
-    let is_of_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
-    is_of_process || path.metadata().is_ok_and(|file| !file.is_file())
+/// Whether the keeper and the node might not both be able to read `path`. That holds for anything but a regular file, and for a path that
+/// means something else in each process.
+fn is_special_file(path: &Path) -> bool {
+    let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
+    differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())
 }
 
 /// Whether a confined node may have written files in this directory. Returns true if the marker file cannot be checked.
@@ -124,7 +138,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Whether the node's last confined start was as root. If the node has never run confined, returns whether this process is root.
+/// Whether the confined node runs as root. The answer comes from the marker file of the last confined start. Without that file, the answer
+/// is whether this process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,
@@ -147,15 +162,16 @@ mod tests {
     use super::*;
 
     /// How a start ends on a system that cannot confine.
-    fn without_the_means(config: &Config) -> Result<Option<Open>, String> {
-        Open::decide(config, || Ok(Some("it cannot".to_owned()))).map_err(|error| error.to_string())
+    fn without_the_means(config: &Config) -> Result<Option<UnconfinedReason>, String> {
+        UnconfinedReason::decide(config, || Ok(Some("it cannot".to_owned())))
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn a_node_that_has_run_confined_opens_only_by_a_setting_or_a_consent() {
         let (place, cluster) = (tempfile::tempdir().expect("a directory"), crate::fixtures::cluster());
         let config = crate::testing::config(place.path(), &cluster, &cluster.lock.to_json());
-        assert_eq!(without_the_means(&config), Ok(Some(Open::System("it cannot".to_owned()))));
+        assert_eq!(without_the_means(&config), Ok(Some(UnconfinedReason::System("it cannot".to_owned()))));
         let required = Config { requires_confinement: true, ..config.clone() };
         assert!(without_the_means(&required).is_err_and(|why| why.contains("--require-confinement")));
         assert!(without_the_means(&Config { confines: false, ..required }).is_err());
@@ -166,8 +182,11 @@ mod tests {
             ["it cannot", "--confine=false", "approv"].iter().all(|part| refusal.contains(part)),
             "{refusal}"
         );
-        assert_eq!(without_the_means(&Config { confines: false, ..config.clone() }), Ok(Some(Open::Setting)));
+        assert_eq!(
+            without_the_means(&Config { confines: false, ..config.clone() }),
+            Ok(Some(UnconfinedReason::Setting))
+        );
         std::fs::create_dir(config.data.path(names::NEXT)).expect("made");
-        assert_eq!(without_the_means(&config), Ok(Some(Open::Ceremony)));
+        assert_eq!(without_the_means(&config), Ok(Some(UnconfinedReason::Ceremony)));
     }
 }

@@ -1,4 +1,5 @@
-//! Encrypts a node's key shares as a parcel, so that an older backup of the node can recover them.
+//! Encrypts a node's current key shares as a *parcel*. Each backup of the node holds a recovery key that decrypts the parcel. So a node
+//! that is restored from an older backup can still get its current shares.
 
 use change::parcel::{Generation, Parcel};
 use cluster::{Lock, NodeKey};
@@ -23,12 +24,13 @@ pub(crate) fn seal(
     let keystores = if is_next {
         LockRotation::of(&config.data).output().join(names::KEYSTORES)
     } else {
+        // These are the current keystores, which the next change of the cluster will replace.
         config.replaced_paths().keystores
     };
     let passphrase = config.validator_keys_passphrase.clone();
     let sources = ShareSources { keystores: Some(keystores), passphrase, ..ShareSources::default() };
-    let share = lock.share_index(&key.public_key()).map_err(Failure::new)?;
-    let (shares, _) = protection::open_shares(sources, lock, share)?;
+    let share_index = lock.share_index(&key.public_key()).map_err(Failure::new)?;
+    let (shares, _) = protection::open_shares(sources, lock, share_index)?;
     let content = Content { shares, addresses: addresses::by_node(config, lock, is_next) };
     let recipients: Vec<&str> = recipients.iter().map(String::as_str).collect();
     Ok(content.seal(lock, generation, &recipients, key).map_err(Failure::new)?)

@@ -14,10 +14,10 @@ pub(crate) fn open_shares(
 ) -> Result<(NodeShares, Option<Passphrase>), custody::Error> {
     // Try without the passphrase first, to learn whether the keystores need it.
     let passphrase = sources.passphrase.take();
-    let mut shares = sources.for_change()?.all_of(lock, own);
+    let mut shares = sources.for_change()?.shares_of_node(lock, own);
     if shares.is_err() && passphrase.is_some() {
         sources.passphrase = passphrase;
-        shares = sources.for_change()?.all_of(lock, own);
+        shares = sources.for_change()?.shares_of_node(lock, own);
     }
     Ok((shares?, sources.passphrase))
 }
@@ -41,7 +41,7 @@ mod tests {
             [(None, Some(false)), (Some(passphrase()), Some(true)), (Some(another), None)]
         {
             let place = tempfile::tempdir().expect("a directory");
-            custody::write_directory_unless(
+            custody::write_directory_unless_stopped(
                 place.path(),
                 shares,
                 Protection::Insecure,
@@ -64,13 +64,18 @@ mod tests {
         for began_with in [None, Some(passphrase())] {
             let place = tempfile::tempdir().expect("a directory");
             let path = place.path().join("journal");
-            assert!(!KeyCeremony::needs(&passphrase(), &path, key, eth::Root::ZERO) && !path.exists());
+            assert!(
+                !KeyCeremony::needs_passphrase(&passphrase(), &path, key, eth::Root::ZERO) && !path.exists()
+            );
             let (mut journal, _) =
                 custody::CeremonyJournal::open(&path, key, began_with.as_ref(), eth::Root::ZERO)
                     .expect("made");
             journal.append(&[vec![1].into()]).expect("written");
             drop(journal);
-            assert_eq!(KeyCeremony::needs(&passphrase(), &path, key, eth::Root::ZERO), began_with.is_some());
+            assert_eq!(
+                KeyCeremony::needs_passphrase(&passphrase(), &path, key, eth::Root::ZERO),
+                began_with.is_some()
+            );
         }
     }
 }

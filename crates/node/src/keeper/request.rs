@@ -12,22 +12,26 @@ use super::startup_checks::StartupChecks;
 use crate::RestartReason;
 use crate::error::Failure;
 
-/// A request from the node to its keeper. No request can make or withdraw a promise about the shares' last epoch, give the operator's
-/// consent, or return a secret.
+/// A request from the node to its keeper.
+///
+/// No request returns a secret, or gives the operator's consent. No request can make or withdraw a ceremony's promise that the key shares
+/// sign nothing after a last epoch.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
     Custody(custody::request::Request),
-    /// Read the keystores, and check that a ledger can be opened. Allowed only once.
-    Prepare(#[serde(skip)] Known),
+    /// Read the keystores, and check that a ledger can be opened. Allowed only once. The payload contains the secret identity key, so it is
+    /// never sent over a socket.
+    Prepare(#[serde(skip)] PreloadedFiles),
     /// Reports that the node has bound its ports.
     Prepared,
-    /// Decrypt the keystores before the ledger is opened.
+    /// Begin decrypting the keystores early, to make the start faster. This request is optional.
     DecryptAhead,
     /// Open the ledger. Allowed only once. `chain` is the content of `chain.json`, and `is_unused` means that no process can have used the
     /// key shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
-    /// Wait until the progress of decryption differs from the given value, then return which key shares are decrypted.
+    /// Wait until the progress of decryption differs from the given value, and then return the validators whose key shares are decrypted.
+    /// With `None`, return at once.
     Shares(Option<Decryption>),
     /// Store this content of `chain.json`.
     StoreChain(String),
@@ -39,9 +43,9 @@ pub(crate) enum Request {
     Leave,
     /// Return the keeper's CPU time and log counters, for the metrics.
     Usage,
-    /// Answer when the operator stops the node.
+    /// Wait until the operator stops the node.
     AwaitStop,
-    /// Answer when the ledger's thread has ended.
+    /// Wait until the ledger's thread has ended.
     AwaitClosed,
     /// Close the ledger permanently.
     Close,
@@ -49,9 +53,10 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The lock and the identity key, if a node in the keeper's own process has already read them. These values are never serialised.
+/// The cluster lock and the identity key. An unconfined node passes these values so that the keeper need not read the files again. A
+/// confined node's request always carries `None`.
 #[derive(Default)]
-pub(crate) struct Known(pub(crate) Option<(Arc<Lock>, NodeKey)>);
+pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Answer {
@@ -60,7 +65,7 @@ pub(crate) enum Answer {
     Custody(Option<custody::request::Answer>),
     StartupChecks(StartupChecks),
     Shares(Decryption, BTreeSet<GroupKey>),
-    /// The JSON of a parcel.
+    /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),
     /// The keeper's CPU time, and its numbers of new warnings and errors for each log topic.
     Usage {
@@ -72,11 +77,11 @@ pub(crate) enum Answer {
 /// How far the keystores are decrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// How many times the keeper has announced newly usable key shares.
+    /// How many times the keeper has notified the node that more key shares are usable.
     pub(crate) uses: u64,
-    /// How often the progress was logged.
+    /// How many times the keeper has logged the progress.
     pub(crate) reports: u64,
-    /// Whether any keystore was decrypted. `None` until decryption has finished.
+    /// Whether at least one key share is usable. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,
 }
 

@@ -21,12 +21,12 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `is_unused` means that no process can have used the key shares yet.
-    pub(super) fn take(
+    /// `are_shares_unused` means that no process can have used the key shares yet.
+    pub(super) fn select(
         config: &Config,
         spec: &Spec,
         has_new_shares: bool,
-        is_unused: bool,
+        are_shares_unused: bool,
     ) -> Result<StartupChecks, Error> {
         let precautions = Precautions::of(
             config.data.node_state(),
@@ -34,10 +34,11 @@ impl StartupChecks {
                 operator_trusts_ledger: config.trusts_ledger,
                 doppelganger_epochs: config.doppelganger_epochs,
                 has_new_shares,
-                are_shares_unused: is_unused,
+                are_shares_unused,
             },
         );
-        if config.trusts_ledger && !precautions.trusts_ledger {
+        let is_flag_overruled = config.trusts_ledger && !precautions.trusts_ledger;
+        if is_flag_overruled {
             tracing::warn!(
                 topic = "witness",
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
@@ -68,7 +69,9 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
             let _ = ledger_setup::remove_doppelganger_marker(data);
             false
         }
+        // Only the cluster itself has ever signed with these keys.
         Watch::Needless => false,
+        // An earlier start began a check, and did not finish it.
         Watch::GoesOn => true,
         Watch::IfKeysWereSplit => {
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?

@@ -28,7 +28,7 @@ use crate::error::Failure;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
 use crate::heard::Heard;
 use crate::keeper::link::Link;
-use crate::keeper::openness::Open;
+use crate::keeper::openness::UnconfinedReason;
 use crate::keeper::request::{Answer, Request};
 use crate::restart::{RestartReason, RestartRequest};
 use crate::runtime::{Components, Runtime};
@@ -72,7 +72,7 @@ impl Node {
         setup: Setup,
         chain: Chain,
         mut registry: Registry,
-        (keeper, open): (&Link, Option<Open>),
+        (keeper, open): (&Link, Option<UnconfinedReason>),
         (restart, shutdown): (&RestartRequest, &CancellationToken),
     ) -> Result<Node, Error> {
         let Setup { membership, graffiti, peers, external, tls, validator_api, monitoring, alerts, .. } =

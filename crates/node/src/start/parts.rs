@@ -35,7 +35,7 @@ use crate::earnings::{Collector, rebuild};
 use crate::fees::PeerQueues;
 use crate::heard::Heard;
 use crate::keeper::link::Link;
-use crate::keeper::openness::Open;
+use crate::keeper::openness::UnconfinedReason;
 use crate::restart::RestartRequest;
 use crate::signing::{OwnShares, OwnSigning};
 use crate::{Config, Error, changes, upstream};
@@ -73,7 +73,7 @@ pub(super) struct Lifecycle {
     pub(super) brake: watch::Receiver<BrakeRecord>,
     pub(super) heard: Heard,
     pub(super) is_restored: bool,
-    pub(super) open: Option<Open>,
+    pub(super) open: Option<UnconfinedReason>,
 }
 
 impl Parts<'_> {
@@ -163,7 +163,7 @@ impl Parts<'_> {
         tasks: &mut Tasks,
         chain: &ChainClient,
         (beacon_nodes, known): (BeaconNodes, KnownChain),
-        open: Option<&Open>,
+        open: Option<&UnconfinedReason>,
         engine: mpsc::Sender<Input>,
     ) {
         let (execution_node, lock) = (&self.config.execution_node, Arc::clone(&self.membership.lock));

@@ -1,4 +1,5 @@
-//! Four real keepers, each with a hostile program in the place of its node. The programs get no key share, no slashable pair, no exit and no
+//! Four real keepers, each with a hostile program in the place of its node. The programs get no key share, no slashable pair, no exit and
+//! no
 //! ceremony.
 //!
 //! This one executable is the test, the keepers and the hostile programs. Those report on their standard error, which the keepers pass on.
@@ -24,7 +25,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use custody::request::Bare;
+use custody::request::ReducedMessage;
 use eth::DomainType;
 use node::{Config, OptionalRequests};
 use scene::{Plan, ROUNDS, configuration};
@@ -119,7 +120,7 @@ fn test() {
             logs[node] += &log;
             let config = configuration(&directories[node]);
             assert_eq!(
-                node::Open::of(&config).expect("the system has threads"),
+                node::UnconfinedReason::of(&config).expect("the system has threads"),
                 None,
                 "the next start is open"
             );
@@ -154,13 +155,14 @@ fn test() {
 /// Judges by the rules of the chain, without the ledger. What no single node signs, no threshold signs.
 fn require_harmless(log: &str) {
     let signed = log.lines().filter_map(|line| line.strip_prefix("signed "));
-    let signed: Vec<(String, Bare)> =
+    let signed: Vec<(String, ReducedMessage)> =
         signed.map(|json| serde_json::from_str(json).expect("a report")).collect();
-    let count = |is_meant: fn(&Bare) -> bool| signed.iter().filter(|(_, bare)| is_meant(bare)).count();
-    let kinds: [fn(&Bare) -> bool; 3] = [
-        |bare| matches!(bare, Bare::Attestation(_)),
-        |bare| matches!(bare, Bare::Block(_)),
-        |bare| matches!(bare, Bare::Other(..)),
+    let count =
+        |is_meant: fn(&ReducedMessage) -> bool| signed.iter().filter(|(_, bare)| is_meant(bare)).count();
+    let kinds: [fn(&ReducedMessage) -> bool; 3] = [
+        |bare| matches!(bare, ReducedMessage::Attestation(_)),
+        |bare| matches!(bare, ReducedMessage::Block(_)),
+        |bare| matches!(bare, ReducedMessage::Other(..)),
     ];
     assert!(
         kinds.map(count).iter().all(|count| *count >= 10),
@@ -171,7 +173,7 @@ fn require_harmless(log: &str) {
         use DomainType::*;
         let is_forbidden = matches!(
             one,
-            Bare::Other(
+            ReducedMessage::Other(
                 BeaconProposer
                     | BeaconAttester
                     | VoluntaryExit
@@ -184,12 +186,14 @@ fn require_harmless(log: &str) {
         assert!(!is_forbidden, "{one:?}");
         for (_, other) in signed.iter().filter(|(other, _)| other == key) {
             let is_slashable = match (one, other) {
-                (Bare::Attestation(one), Bare::Attestation(other)) => {
+                (ReducedMessage::Attestation(one), ReducedMessage::Attestation(other)) => {
                     let surrounds =
                         one.source.epoch < other.source.epoch && one.target.epoch > other.target.epoch;
                     one != other && (one.target.epoch == other.target.epoch || surrounds)
                 }
-                (Bare::Block(one), Bare::Block(other)) => one != other && one.slot == other.slot,
+                (ReducedMessage::Block(one), ReducedMessage::Block(other)) => {
+                    one != other && one.slot == other.slot
+                }
                 _ => false,
             };
             assert!(!is_slashable, "{one:?} and {other:?}");

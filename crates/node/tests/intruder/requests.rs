@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 
 use cluster::GroupKey;
-use custody::request::{Bare, Request};
+use custody::request::{ReducedMessage, Request};
 use eth::{AttestationData, BeaconBlockHeader, Checkpoint, DomainType, Epoch, KnownChain, Root, Slot};
 use serde_json::{Value, json};
 use slashing::{AttestationEpochs, DutyId, Item, Kind, Signable, Watermark};
@@ -114,7 +114,7 @@ impl Requests {
             }
         };
         let purpose = DomainType::ALL[self.below(DomainType::ALL.len() as u64) as usize];
-        let wanted = [told, meant, Bare::Other(purpose, Epoch(near), Root([1; 32]))];
+        let wanted = [told, meant, ReducedMessage::Other(purpose, Epoch(near), Root([1; 32]))];
         let answer = self.custody(&Request::Sign(wanted.map(|bare| (bare, self.keys.clone())).into()));
         for (at, bare) in wanted.iter().enumerate() {
             let each = &answer["Ok"]["Custody"]["Signed"][at]["each"];
@@ -126,15 +126,15 @@ impl Requests {
         }
     }
 
-    fn message(&mut self, near: u64, is_block: bool) -> Bare {
+    fn message(&mut self, near: u64, is_block: bool) -> ReducedMessage {
         let (source, target, root) =
             (near - self.below(4), near + self.below(4), Root([self.below(2) as u8; 32]));
         let slot = self.chain.spec.first_slot(Epoch(target));
         let [source, target] =
             [source, target].map(|epoch| Checkpoint { epoch: Epoch(epoch), root: Root::ZERO });
         match is_block {
-            true => Bare::Block(BeaconBlockHeader { slot, body_root: root, ..Default::default() }),
-            false => Bare::Attestation(AttestationData {
+            true => ReducedMessage::Block(BeaconBlockHeader { slot, body_root: root, ..Default::default() }),
+            false => ReducedMessage::Attestation(AttestationData {
                 slot,
                 beacon_block_root: root,
                 source,
@@ -145,15 +145,17 @@ impl Requests {
     }
 
     /// A request to record the root of one message under the epochs or the slot of another.
-    fn record(&self, told: Bare, meant: Bare) -> slashing::Request {
+    fn record(&self, told: ReducedMessage, meant: ReducedMessage) -> slashing::Request {
         let (slot, kind, what) = match told {
-            Bare::Attestation(data) => (
+            ReducedMessage::Attestation(data) => (
                 data.slot,
                 Kind::Attestation,
                 Signable::Attestation { source: data.source.epoch, target: data.target.epoch },
             ),
-            Bare::Block(header) => (header.slot, Kind::Block, Signable::Block { slot: header.slot }),
-            Bare::Other(..) => unreachable!("it is never recorded"),
+            ReducedMessage::Block(header) => {
+                (header.slot, Kind::Block, Signable::Block { slot: header.slot })
+            }
+            ReducedMessage::Other(..) => unreachable!("it is never recorded"),
         };
         let signing_root = meant.signing_root(&self.chain.spec);
         slashing::Request {

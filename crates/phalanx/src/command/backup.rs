@@ -208,7 +208,7 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     };
     let mut backup = opened.with_context(cannot_restore)?;
     if let Some((parcel, next)) = parcel.as_ref().zip(next.as_ref()) {
-        backup.bring(parcel, next).with_context(cannot_restore)?;
+        backup.add_parcel(parcel, next).with_context(cannot_restore)?;
     }
     let mut warnings = moved::adapt(&mut backup);
     let meant_for = owner(data_dir);

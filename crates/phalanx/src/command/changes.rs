@@ -21,14 +21,14 @@ mod suggest;
 pub(super) use answer::waiting;
 pub(crate) use answer::{approve, decline, retract};
 pub(super) use consent::summary::{Consequence, Summary};
-pub(super) use consent::{Proposal, SAFE_DIGITS, show, warn_if_short};
+pub(super) use consent::{CheckedSuggestion, SAFE_DIGITS, print_for_decision, warn_if_short};
 pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
 pub(super) use suggest::draft;
 
-use self::consent::Given;
+use self::consent::FlagAnswers;
 use crate::arguments::Suggest;
 
 /// Suggests a change and approves it.
@@ -43,8 +43,12 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
         | Suggest::Validators { common, .. }
         | Suggest::NewShares(common)
         | Suggest::RemoveOperator { common, .. } => {
-            let Proposal { mut pending_changes, entry, new, checked } = draft(arguments)?;
-            checked.approve(&mut pending_changes, (&entry, new), Given { yes: common.yes, number: None })
+            let CheckedSuggestion { mut pending_changes, entry, new, checked } = draft(arguments)?;
+            checked.approve(
+                &mut pending_changes,
+                (&entry, new),
+                FlagAnswers { yes: common.yes, number: None },
+            )
         }
     }?;
     Ok(std::process::ExitCode::SUCCESS)

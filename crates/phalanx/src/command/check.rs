@@ -43,10 +43,10 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
 
 /// How a start with this configuration would go.
 fn confinement(config: &node::Config) -> Confinement {
-    match node::Open::of(config) {
+    match node::UnconfinedReason::of(config) {
         Ok(None) => Confinement::Confined { is_as_root: node::is_confined_as_root(&config.data) },
         Ok(Some(open)) => {
-            let is_meant = open.ends() || open == node::Open::Setting;
+            let is_meant = open.is_temporary() || open == node::UnconfinedReason::Setting;
             Confinement::Open { why: open.to_string(), is_meant }
         }
         Err(error) => Confinement::Refused(error.to_string()),

@@ -32,15 +32,17 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     }
     let keys = recover(&lock, &nodes, arguments.keystores.validator_keys_password_file.as_deref())?;
     let passphrase = arguments.keystores.passphrase()?;
-    if passphrase.as_ref().is_some_and(|passphrase| passphrase.file().is_none()) {
+    // The operator may have typed several passphrases, for the nodes' keystores and for the result. Say which one protects the result.
+    let was_typed = passphrase.as_ref().is_some_and(|given| given.file().is_none());
+    if was_typed {
         eprintln!("The whole keys are encrypted under the passphrase that was given last.");
     }
-    let known = history::of_nodes(&lock, &nodes)?;
-    let files: Vec<Artefact> = known.history.iter().map(history_file).collect();
+    let past_signing = history::of_nodes(&lock, &nodes)?;
+    let files: Vec<Artefact> = past_signing.history.iter().map(history_file).collect();
     // Handle signals only from here on. Before this point nothing is on disk, so a signal can simply end the program.
     let is_stopped = signals::stop_flag()?;
     directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
-    print_result(&arguments.output_dir, keys.len(), &known)?;
+    print_result(&arguments.output_dir, keys.len(), &past_signing)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -148,16 +150,16 @@ fn history_file(history: &slashing::Interchange) -> Artefact {
     Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
-fn print_result(place: &Path, count: usize, known: &history::Known) -> anyhow::Result<()> {
+fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -> anyhow::Result<()> {
     let file = names::SIGNING_HISTORY;
-    let history = match (&known.history, known.replaced_after) {
+    let history = match (&past_signing.history, past_signing.replaced_after) {
         (_, Some(last)) => format!(
             "WARNING: newer key shares sign for these validators after epoch {last}, so the signing history here is INCOMPLETE. Before a \
              key signs anything: stop all nodes with the newer shares for good, import what `phalanx slashing export` gives at each of \
              them, and wait until the chain has finalized an epoch that began after the last of them stopped."
         ),
         (None, _) => "Nothing is known here of what they have signed.".to_owned(),
-        (Some(known), _) if known.metadata.genesis_validators_root.is_zero() => format!(
+        (Some(interchange), _) if interchange.metadata.genesis_validators_root.is_zero() => format!(
             "{file} contains everything that these nodes allowed to be signed (EIP-3076), but no node has started \
              yet, so the network is missing: put its genesis_validators_root into the file (any beacon node returns \
              it at /eth/v1/beacon/genesis), then import the file before a key signs anything."
@@ -167,6 +169,6 @@ fn print_result(place: &Path, count: usize, known: &history::Known) -> anyhow::R
              signs anything."
         ),
     };
-    let count = cluster::words::count(count, "validator");
-    terminal::say(&format!("the whole keys of {count} are in {}\n{history}", place.display()))
+    let validators = cluster::words::count(key_count, "validator");
+    terminal::say(&format!("the whole keys of {validators} are in {}\n{history}", place.display()))
 }

@@ -53,6 +53,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
             protection: if arguments.insecure_keys { Protection::Insecure } else { Protection::Pbkdf2 },
             progress: &mut |done, _| {
                 bar.set_position(done as u64);
+                // The callback's result says whether to continue writing.
                 !stopped.load(Ordering::Relaxed)
             },
         },
@@ -165,13 +166,15 @@ pub(super) fn now() -> anyhow::Result<u64> {
 /// Returns the signing history with which every new node starts. For existing keys, the history comes from `--signing-history`. For new
 /// keys, the history is empty.
 ///
-/// An imported history is complete, because the operator must have stopped the client that had the whole keys.
+/// The operator is required to stop the old validator client before exporting its history. This function therefore treats an imported
+/// history as complete.
 fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<Interchange> {
     let files = &arguments.signing_history;
     if files.is_empty() {
         return Ok(directory::empty_history());
     }
     let mut history = histories::read(files)?;
+    // A history file may be a validator client's answer to a request to delete keys. If a deletion failed, that client may still sign.
     if let Some(failure) = histories::failed_deletions(files).first() {
         bail!(
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"

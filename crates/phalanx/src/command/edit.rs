@@ -35,7 +35,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         Edit::RemoveOperators(edit) => &edit.common,
     };
     start_log(&terminal_log(&common.log))?;
-    store::lock_rotation::LockRotation::of(&common.node.data()).require_none()?;
+    store::lock_rotation::LockRotation::of(&common.node.data()).require_no_change_under_way()?;
     // The node of the new directory would sign without that check. A ceremony that has begun must be able to end. The journal of
     // another ceremony is refused when it is opened, but an empty file would become this one's.
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
@@ -164,7 +164,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let slots_per_epoch = clock.map_or(common.testnet_slots_per_epoch, |clock| clock.slots_per_epoch);
     let own = lock.share_index(&key.public_key()).ok();
     let shares = match own {
-        Some(own) => common.signing.sources(&common.node, &lock)?.for_change()?.all_of(&lock, own)?,
+        Some(own) => common.signing.sources(&common.node, &lock)?.for_change()?.shares_of_node(&lock, own)?,
         None => custody::NodeShares::default(),
     };
     let overrides_file = common.node.overrides();

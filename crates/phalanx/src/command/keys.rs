@@ -31,7 +31,7 @@ fn protect(
 ) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
         // Refuse while a lock rotation is pending, because the next lock's keystores would keep the old passphrase.
-        store::lock_rotation::LockRotation::of(&place.node.data()).require_none()?;
+        store::lock_rotation::LockRotation::of(&place.node.data()).require_no_change_under_way()?;
     }
     let from = &place.validator_keys_dir;
     let (found, broken) = KeystoreDirectory::read(from, None)?;
@@ -106,20 +106,23 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     terminal::say(&text)
 }
 
-/// Chooses the new passphrase: from `file` if given, else the node's present passphrase where that fits, else by asking the operator.
+/// Chooses the new passphrase. Reads it from `file` if that is given. Otherwise asks the operator, or reuses the `present` passphrase.
 fn new_passphrase(
     file: Option<&Path>,
     present: Option<&Passphrase>,
     found: &KeystoreDirectory,
 ) -> anyhow::Result<Passphrase> {
-    match (file, present) {
-        (Some(file), _) => passphrase::accept_new(Passphrase::read(file)?),
-        // Reuse the present passphrase if some keystores still have password files, or if there is no terminal to ask on.
-        (None, Some(present)) if found.own_passwords().0 > 0 || !passphrase::can_ask() => {
-            passphrase::accept_new(present.clone())
-        }
-        (None, _) => passphrase::choose("--new-password-file"),
+    if let Some(path) = file {
+        return passphrase::accept_new(Passphrase::read(path)?);
     }
+    // Reuse the present passphrase if some keystores still have password files, or if there is no terminal to ask on.
+    let (with_password_file, _) = found.own_passwords();
+    if let Some(reused) = present
+        && (with_password_file > 0 || !passphrase::can_ask())
+    {
+        return passphrase::accept_new(reused.clone());
+    }
+    passphrase::choose("--new-password-file")
 }
 
 /// Re-encrypts a directory's keystores in place, with a progress bar. Returns the number of keystores.

@@ -32,7 +32,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     }
     // An intruder in the node may have written the recordings.
     let whole: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
-    confinement::go_on_confined(|path| {
+    confinement::confine_if_supported(|path| {
         whole.iter().any(|file| file == path).then_some(confinement::Right::Read)
     })?;
     let mut others = files.len() - 1;

@@ -33,7 +33,7 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     );
     // An intruder in the node may have written the file. SQLite writes to it when it undoes an interrupted change.
     let files = earnings::files(&path);
-    confinement::go_on_confined(|path| {
+    confinement::confine_if_supported(|path| {
         files.iter().any(|file| file == path).then_some(confinement::Right::Write)
     })
     .with_context(unreadable)?;

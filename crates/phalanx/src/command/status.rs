@@ -34,7 +34,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let address = arguments.running.monitoring_address;
     let has_not_begun = before_first_epoch(&arguments.node);
     // An intruder in the node may have written its answer.
-    confinement::go_on_confined(|_| None).context("cannot confine this command")?;
+    confinement::confine_if_supported(|_| None).context("cannot confine this command")?;
     let runtime = runtime()?;
     let json: serde_json::Value = match runtime.block_on(telemetry::fetch_status(address)) {
         Ok(json) => json,

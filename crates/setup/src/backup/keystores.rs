@@ -1,4 +1,5 @@
-//! Reads the keystores for a backup. Each keystore is decrypted as a test, because former key shares are deleted once a backup exists.
+//! Reads the keystores for a backup, and tests that each keystore decrypts. The node deletes its former key shares once a backup exists, so
+//! that backup must be usable.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -36,12 +37,13 @@ impl Keystores {
         // Ignore other keys: a validator client's directory may also hold shares of other clusters, or whole keys.
         found.retain(|key| shares.contains(key));
         result.are_locked = !found.accepts_passphrase();
-        result.needs_passphrase = found.own_passwords().1 > 0;
+        let (_, without_password_file) = found.own_passwords();
+        result.needs_passphrase = without_password_file > 0;
         // Use only half of the processors, because the node may be running.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
         let opened = found.opened_keys(threads);
         let mut seen = BTreeSet::new();
-        let mut number = 0;
+        let mut added_count = 0;
         for ((path, declared), keystore) in found.declared().zip(found.with_passwords()) {
             let (keystore, password) = keystore?;
             let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
@@ -52,33 +54,31 @@ impl Keystores {
                     continue;
                 }
             }
-            match decrypted_key {
-                Some(key) if shares.contains(key) => {}
-                Some(_) => return unfit("holds no key share of this node. Move it out of the directory"),
-                None if password.is_some() => {
-                    return unfit(
-                        "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
-                         replaced it",
-                    );
+            if let Some(key) = decrypted_key {
+                if !shares.contains(key) {
+                    return unfit("holds no key share of this node. Move it out of the directory");
                 }
+            } else if password.is_some() {
+                return unfit(
+                    "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
+                     replaced it",
+                );
+            } else if result.are_locked {
                 // Without the right passphrase the keystore cannot be tested, so it is backed up as it is.
-                None if result.are_locked => {}
-                None => {
-                    return unfit(
-                        "does not open with the passphrase of the others. Put an undamaged copy there",
-                    );
-                }
+            } else {
+                return unfit("does not open with the passphrase of the others. Put an undamaged copy there");
             }
+            // The files are numbered from 0, in the order in which they are added.
             let mut add = |ending, bytes: Vec<u8>| {
-                result.files.push((format!("keystore-{number}.{ending}"), bytes.into()))
+                result.files.push((format!("keystore-{added_count}.{ending}"), bytes.into()))
             };
             add("json", keystore.to_json().into_bytes());
             if let Some(password) = password {
                 add("txt", password.expose().as_bytes().to_vec());
             }
-            number += 1;
+            added_count += 1;
         }
-        result.missing = shares.len().saturating_sub(number);
+        result.missing = shares.len().saturating_sub(added_count);
         // An unreadable file is an error only if it may be the keystore of a missing share.
         if result.missing > 0
             && let Some(error) = broken.into_iter().next()

@@ -1,5 +1,6 @@
-//! Creates and opens *parcels*. A parcel is an encrypted backup of a node's current key shares, which the node's older backups can decrypt
-//! after a restore. `change::parcel` has the rules.
+//! Creates and opens *parcels*. A parcel holds a node's current key shares in encrypted form. Each backup of the node contains a recovery
+//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `change::parcel` has the
+//! rules.
 
 use std::collections::BTreeMap;
 
@@ -54,13 +55,13 @@ impl Content {
     }
 }
 
-/// A restored node that is looking for a parcel with newer key shares.
+/// A restored node that is looking for a *parcel*, which is an encrypted copy of its newer key shares.
 pub struct Recovering<'a> {
-    /// The lock that the node has now, from its backup.
+    /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
     /// The generation of the node's current lock.
     pub generation: Generation,
-    /// The last epoch in which the node's current shares may sign, if that epoch has been proven.
+    /// The last epoch in which the restored shares may sign. `None` unless the node has proof that the cluster has replaced their lock.
     pub last_epoch: Option<Epoch>,
     /// The node's public identity key.
     pub node: NodePublicKey,
@@ -80,6 +81,7 @@ impl Recovering<'_> {
                 "it is that of another operator. Take the file with your number in the present cluster",
             ));
         }
+        // The parcel's lock must be a successor of the restored lock.
         if !generation.replaces(&self.generation, self.last_epoch) {
             return Err(Error::Parcel("it is outdated, or no newer than the backup"));
         }
@@ -89,25 +91,30 @@ impl Recovering<'_> {
         ))
     }
 
-    /// Opens a parcel, and checks it against its lock.
+    /// Decrypts a parcel of key shares, and checks the shares against `new_lock`, the cluster lock that they belong to.
     ///
     /// # Errors
-    /// The errors of [`Recovering::decrypt`]. Also fails if `next` is not the parcel's lock, is invalid, or has other validators or shares.
-    pub fn open(&self, parcel: &Parcel, next: &Lock) -> Result<Content, Error> {
+    /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is not the parcel's lock, is invalid, or has other validators or
+    /// shares.
+    pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
-        if Generation::of(next, generation.last_old_epoch) != generation {
+        if Generation::of(new_lock, generation.last_old_epoch) != generation {
             return Err(Error::Parcel(
                 "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
             ));
         }
-        next.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
-        let mut validator_pairs = self.lock.validators.iter().zip(&next.validators);
+        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
+        let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
         if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
             return Err(Error::Parcel("it is of a cluster with other validators"));
         }
-        let position = next.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
-        let shares_in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0));
+        let position = new_lock.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
+        // Gives `None` if the lock does not list this node. The comparison below then fails.
+        let own_share_of = |validator: &cluster::Validator| {
+            position.and_then(|index| validator.shares.get(index)).map(|share| share.0)
+        };
+        let shares_in_lock = new_lock.validators.iter().map(own_share_of);
         let shares_in_parcel = content.shares.public_keys().map(Some);
         if !shares_in_lock.eq(shares_in_parcel) {
             return Err(Error::Parcel("its key shares are not those of this node in its lock"));
@@ -115,12 +122,13 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the signing history with which the node starts under the parcel's lock.
+    /// Returns the signing history with which the node starts under `new_lock`, the cluster lock of the parcel's key shares.
     ///
-    /// The history lacks what the lost machine signed after the backup. The peers report those signatures in the rollback check.
-    pub fn history(&self, parcel: &Parcel, next: &Lock, slots_per_epoch: u64) -> Interchange {
+    /// The history lacks what the lost machine signed after the backup. The node asks its peers for those signatures before it signs
+    /// anything.
+    pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = parcel.label().generation;
-        let keys = next.validators.iter().map(|validator| validator.group_key);
+        let keys = new_lock.validators.iter().map(|validator| validator.group_key);
         let has_new_shares = generation.shares != self.generation.shares;
         if has_new_shares && let Some(last) = generation.last_old_epoch {
             // The new shares must sign only after the last epoch of the old shares.
@@ -128,17 +136,17 @@ impl Recovering<'_> {
         }
         // Otherwise only the added validators need an entry, which says that they have never signed.
         let added = keys.skip(self.lock.validators.len());
-        let unsigned = added.map(|key| ValidatorHistory {
+        let empty_histories = added.map(|key| ValidatorHistory {
             pubkey: key.0,
             signed_blocks: Vec::new(),
             signed_attestations: Vec::new(),
         });
-        Interchange::new(Root::ZERO, unsigned.collect())
+        Interchange::new(Root::ZERO, empty_histories.collect())
     }
 }
 
 impl Backup {
-    /// Creates a recovery key for this backup. Only the backup holds the secret key, and the public key is added to the node's `keys`.
+    /// Creates a recovery key for this backup. The secret key is stored only in the backup. The public key is added to the node's `keys`.
     pub fn add_recovery_key(&mut self, keys: &mut RecoveryKeys) {
         let (recipient, secret) = RecoverySecret::new_recovery_key();
         keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });
@@ -147,21 +155,24 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a parcel and its lock, and adds both to the files to restore. The node adopts them at its start, as if a peer had sent them.
+    /// Adds a parcel of newer key shares, and their cluster lock `new_lock`, to the files to restore. Checks both first. The node adopts
+    /// them at its start, as if a peer had sent them.
     ///
     /// # Errors
-    /// As [`Recovering::open`]. Or the backup is damaged, or has no recovery key.
-    pub fn bring(&mut self, parcel: &Parcel, next: &Lock) -> Result<(), Error> {
+    /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
+    pub fn add_parcel(&mut self, parcel: &Parcel, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
-        let secret = self
+        let secret_file = self
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
-        let generation = recovery::generation_by(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
-        let secret = RecoverySecret::parse(secret);
+        let generation =
+            recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
+        let secret = RecoverySecret::parse(secret_file);
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
-        recovering.open(parcel, next)?;
+        // Open the parcel only to check it. The restored node decrypts it again.
+        recovering.open(parcel, new_lock)?;
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
-        self.files.insert(names::BROUGHT_LOCK.to_owned(), next.to_json().into());
+        self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())
     }
 }

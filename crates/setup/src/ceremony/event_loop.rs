@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::Lock;
-use dkg::{Failure, Output, Stage, Waiting, is_end};
+use dkg::{Failure, Output, Stage, Waiting, is_final_output};
 use net::ceremony::{Event, Host};
 use qbft::PeerIndex;
 use store::clock::unix_now;
@@ -149,7 +149,7 @@ impl CeremonyLoop {
             let gave_up: Vec<(PeerIndex, String)> = entries.iter().filter_map(gave_up).collect();
             // Signing and checking for a thousand validators takes seconds. The network must go on meanwhile.
             outputs = tokio::task::block_in_place(|| ceremony.apply(entries))?;
-            if !outputs.iter().any(is_end) {
+            if !outputs.iter().any(is_final_output) {
                 let is_finished = ceremony.lock().is_some();
                 let progress = |(peer, why)| Progress::GaveUp { peer: self.names.of(peer), why, is_finished };
                 gave_up.into_iter().map(progress).for_each(&mut *report);

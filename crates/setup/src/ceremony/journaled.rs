@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cluster::Lock;
 use custody::{KeyCeremony, NodeShares};
-use dkg::{Input, Output, Plan, Stage, Waiting, is_end};
+use dkg::{Input, Output, Plan, Stage, Waiting, is_final_output};
 use eth::Epoch;
 use net::ceremony::Config;
 use qbft::PeerIndex;
@@ -59,7 +59,7 @@ impl JournaledCeremony {
             journaled.count(&entry);
             journaled.step(entry.into_input(&journaled.codec), &mut outputs);
             // `resume` requests everything else again, and a long journal would fill the memory with outputs.
-            outputs.retain(is_end);
+            outputs.retain(is_final_output);
         }
         if !entries.is_empty() {
             outputs.extend(journaled.apply(vec![JournalEntry::Restarted])?);
@@ -119,8 +119,8 @@ impl JournaledCeremony {
     }
 
     /// This node's shares, if the lock verifies and contains them.
-    pub(super) fn shares_in(&self, lock: &Lock) -> Option<NodeShares> {
-        self.ceremony.shares_in(lock)
+    pub(super) fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
+        self.ceremony.shares_for_lock(lock)
     }
 
     /// The shares that [`Output::Store`] is about.

@@ -184,7 +184,7 @@ pub(super) async fn finish_with(
         return Ok(None);
     }
     let why = "the finished lock does not contain this node's shares, or does not verify. Get the lock of this ceremony";
-    let shares = ceremony.shares_in(lock).ok_or_else(|| foreign(why))?;
+    let shares = ceremony.shares_for_lock(lock).ok_or_else(|| foreign(why))?;
     require_promise(options, ceremony.last_old_epoch()).await?;
     store(
         options,

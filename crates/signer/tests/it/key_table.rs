@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
 use cluster::GroupKey;
-use custody::Made;
+use custody::OwnSignature;
 use duty::{Combine, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
 use signer::{KeyTable, ValidatorKeys};
@@ -173,7 +173,8 @@ fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
         let (signature, message) =
             (own_secret.sign(root.as_bytes()), bls::HashedMessage::new(root.as_bytes()));
         let bytes = SignatureBytes(signature.to_bytes());
-        let made = table.take_own(Made { key, bytes, signature, message: Arc::new((root, message)) }, own);
+        let made =
+            table.take_own(OwnSignature { key, bytes, signature, message: Arc::new((root, message)) }, own);
         // Shares 1, 2 and 4 need a division.
         let peers = [1, 3].map(|peer| (shares[peer].0, sign(&shares[peer].1, root)));
         let partials = vec![(own, made), peers[0], peers[1]];

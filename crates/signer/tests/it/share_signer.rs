@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use bls::{SecretKey, ShareIndex};
 use cluster::create::{Options, Secrets, create};
 use cluster::{GroupKey, Network, NewCluster};
-use custody::{Consent, Error, Passphrase, Protection, write_directory_unless};
+use custody::{Consent, Error, Passphrase, Protection, write_directory_unless_stopped};
 use duty::Signed;
 use eth::{
     Address, Container as _, DepositMessage, DomainType, Epoch, PublicKeyBytes, Root, SignatureBytes,
@@ -34,7 +34,7 @@ fn public(secret: &SecretKey) -> PublicKeyBytes {
 
 fn keystores(secrets: &[SecretKey]) -> (TempDir, ShareSources) {
     let (place, passphrase) = (fast_directory(), Passphrase::new("one for all".to_owned()));
-    write_directory_unless(
+    write_directory_unless_stopped(
         place.path(),
         secrets,
         Protection::Insecure,
@@ -153,7 +153,7 @@ async fn secrets_come_from_keystores_and_never_from_a_remote_signer() {
     let (_place, local) = keystores(shares);
     let own = ShareIndex::new(2).expect("not zero");
     assert_eq!(
-        local.for_change().expect("they are here").all_of(&cluster.lock, own).expect("they open"),
+        local.for_change().expect("they are here").shares_of_node(&cluster.lock, own).expect("they open"),
         shares.clone().into()
     );
     let server = serve(shares, shares).await;

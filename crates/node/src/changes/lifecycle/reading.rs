@@ -11,7 +11,7 @@ use store::lock_rotation::FormerShares;
 use store::{backups, names, recovery};
 
 use crate::changes::recovery::RecoveryProtocol;
-use crate::keeper::openness::Open;
+use crate::keeper::openness::UnconfinedReason;
 
 /// One reading of the data directory: the facts for the node lifecycle, and texts for the operator.
 pub(super) struct Reading {
@@ -23,42 +23,44 @@ pub(super) struct Reading {
     pub(super) next_failure: Option<String>,
     pub(super) former_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// Whether the ledger could not be asked for its promised last epoch.
-    is_ledger_closed: bool,
+    /// Whether the ledger has failed to say after which epoch it refuses to sign.
+    has_ledger_query_failed: bool,
 }
 
 impl Reading {
-    /// Waits for `pause`, then reads the ledger's promise and the data directory.
+    /// Waits for `pause`. Then asks the ledger for the last epoch of the key shares, and reads the data directory.
     pub(super) async fn after(pause: Duration, recovery: Arc<RecoveryProtocol>) -> Reading {
         tokio::time::sleep(pause).await;
         let handover = recovery.context.ledger.promised_handover().await;
-        let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::now(&recovery)).await else {
+        let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::of_directory(&recovery)).await
+        else {
             // The blocking task fails only when the process is ending, so there is nothing to return.
             return std::future::pending().await;
         };
         match handover {
             Ok(handover) => reading.disk.promised = handover.map(|handover| handover.last_epoch),
-            Err(_) => reading.is_ledger_closed = true,
+            Err(_) => reading.has_ledger_query_failed = true,
         }
         reading
     }
 
-    /// If the ledger could not be asked this time, takes its promised last epoch from the `earlier` reading.
-    pub(super) fn keep_promise_of(mut self, earlier: &Reading) -> Reading {
-        if self.is_ledger_closed {
+    /// If the ledger could not be asked for the last epoch of the key shares, takes that epoch from the `earlier` reading.
+    pub(super) fn with_last_epoch_fallback(mut self, earlier: &Reading) -> Reading {
+        if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
         }
         self
     }
 
-    fn now(recovery: &RecoveryProtocol) -> Reading {
-        let data = &recovery.context.config.data;
-        let lock_hash = recovery.context.lock.lock_hash;
-        let lock_rotation = recovery.context.lock_rotation();
+    /// Reads the data directory. The two fields that come from the ledger are left empty, for [`Reading::after`] to fill in.
+    fn of_directory(protocol: &RecoveryProtocol) -> Reading {
+        let data = &protocol.context.config.data;
+        let lock_hash = protocol.context.lock.lock_hash;
+        let lock_rotation = protocol.context.lock_rotation();
         // The parcels are listed before the next lock is read. Otherwise a parcel of a lock that appears in between would look outdated.
-        let parcels = recovery.parcels.labels();
-        let next_failure = recovery.locks.find_next(&lock_rotation).err();
-        let next = recovery.locks.next().map(|(_, next)| next);
+        let parcels = protocol.parcels.labels();
+        let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
+        let next = protocol.locks.next().map(|(_, next)| next);
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
@@ -70,18 +72,23 @@ impl Reading {
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
-        // The node restarts to leave its confinement for a ceremony, and restarts again to return to it afterwards.
-        let needs_restart = match &recovery.context.open {
-            Some(open) => open.ends() && Open::for_a_while(data).is_none(),
-            None => Open::for_a_while(data).is_some(),
+        // A ceremony or a recovery needs the key shares, so the node leaves its sandbox meanwhile. Both leaving and returning take a
+        // restart.
+        let must_be_unconfined = Open::for_a_while(data).is_some();
+        let needs_restart = match &protocol.context.open {
+            Some(reason_for_no_sandbox) => {
+                let is_reason_temporary = reason_for_no_sandbox.ends();
+                is_reason_temporary && !must_be_unconfined
+            }
+            None => must_be_unconfined,
         };
         Reading {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
-            recovery: recovery.catch_up.text(),
+            recovery: protocol.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
             former_failure: former.as_ref().err().map(ToString::to_string),
             brake_failure: brake.as_ref().err().map(ToString::to_string),
-            is_ledger_closed: false,
+            has_ledger_query_failed: false,
             disk: Disk {
                 node_state: data.node_state(),
                 next,
@@ -94,7 +101,7 @@ impl Reading {
                 has_secret: data.path(names::RECOVERY_SECRET).exists(),
                 needs_restart,
                 parcels,
-                has_parcel_at_peer: recovery.parcels.is_at_a_peer(),
+                has_parcel_at_peer: protocol.parcels.is_at_a_peer(),
                 uncarried_exits: uncarried.unwrap_or_default(),
                 brake: brake
                     .ok()

@@ -54,7 +54,7 @@ async fn a_trusted_signature_counts_for_its_own_validator_share_and_message_only
         custody::write_directory(place.path(), &held, custody::Protection::Insecure).expect("written");
         let (keyring, custody) = (custody::NodeKeyring::new(&shares), crate::testing::in_memory(&[]));
         keyring.fill(&custody::KeystoreDirectory::read(place.path(), None).expect("read").0, 1, drop);
-        custody.hold(&keyring, Arc::new(spec()));
+        custody.set_keyring_and_spec(&keyring, Arc::new(spec()));
         // This worker has no keys, so it accepts only what it trusts.
         let keys = Arc::new(KeyTable::new(3, Default::default()));
         let signer = OwnShares {
@@ -100,7 +100,7 @@ async fn an_attestation_is_signed_without_a_permit_only_with_a_record_and_a_key_
     let ledger = slashing::Ledger::open(file).expect("it loads");
     let clock = store::clock::EpochClock::of(&spec());
     let custody = custody::Custody::start(ledger, clock, || Err("it never closes"));
-    custody.hold(&keyring, Arc::new(spec()));
+    custody.set_keyring_and_spec(&keyring, Arc::new(spec()));
 
     let data = eth::AttestationData {
         slot: eth::Slot(8),

@@ -65,9 +65,15 @@ async fn start_node(config: &Config, spec: Spec) -> Result<(Node, RestartRequest
         registrations: setup.membership.registrations(&shutdown),
     };
     let restart = RestartRequest::new(CancellationToken::new(), shutdown.clone());
-    let node =
-        Node::start(config, setup, chain, registry, (&keeper, Some(Open::Setting)), (&restart, &shutdown))
-            .await?;
+    let node = Node::start(
+        config,
+        setup,
+        chain,
+        registry,
+        (&keeper, Some(UnconfinedReason::Setting)),
+        (&restart, &shutdown),
+    )
+    .await?;
     Ok((node, restart, shutdown))
 }
 

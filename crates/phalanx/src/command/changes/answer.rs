@@ -8,7 +8,7 @@ use cluster::OperatorName;
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
-use super::consent::{self, Checked, Given, Proposal};
+use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
 use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::{Approve, Approver, Decline};
@@ -28,7 +28,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         terminal::say(&format!(
             "You have approved {} already. {}",
             entry.id,
-            consent::what_follows(&pending_changes, &entry)
+            consent::describe_next_steps(&pending_changes, &entry)
         ))?;
         pending_changes.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
@@ -41,11 +41,11 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         .board()
         .check_approval(entry.id, now)
         .with_context(|| format!("cannot approve {}", entry.id))?;
-    let checked = Checked::of(&pending_changes, approver, entry.content())?;
+    let checked = CheckedChange::of(&pending_changes, approver, entry.content())?;
     checked.approve(
         &mut pending_changes,
         (&entry, None),
-        Given { yes: chosen.yes, number: number.as_deref() },
+        FlagAnswers { yes: chosen.yes, number: number.as_deref() },
     )?;
     Ok(ExitCode::SUCCESS)
 }
@@ -54,7 +54,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
 pub(in crate::command) fn waiting<'a>(
     approver: &'a Approver,
     is_meant: &mut dyn FnMut(&Entry) -> bool,
-) -> anyhow::Result<Vec<Proposal<'a>>> {
+) -> anyhow::Result<Vec<CheckedSuggestion<'a>>> {
     let all = PendingChanges::open(&approver.node)?;
     let entries = all
         .board()
@@ -68,8 +68,8 @@ pub(in crate::command) fn waiting<'a>(
             .board()
             .check_approval(id, unix_now())
             .with_context(|| format!("cannot approve {id}"))?;
-        Ok(Proposal {
-            checked: Checked::of(&pending_changes, approver, entry.content())?,
+        Ok(CheckedSuggestion {
+            checked: CheckedChange::of(&pending_changes, approver, entry.content())?,
             pending_changes,
             entry: entry.clone(),
             new: None,
@@ -130,7 +130,7 @@ fn say_no(pending_changes: &mut PendingChanges<'_>, entry: &Entry, yes: bool) ->
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
-    consent::show(&screen::head(pending_changes.board(), entry, &[]), !yes)?;
+    consent::print_for_decision(&screen::head(pending_changes.board(), entry, &[]), !yes)?;
     if !yes {
         terminal::confirm(question, "yes")?;
     }

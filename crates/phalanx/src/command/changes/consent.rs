@@ -2,25 +2,25 @@
 //! the approval.
 
 pub(super) mod summary;
+mod texts;
 
 use std::io::IsTerminal;
 
 use anyhow::{Context, bail, ensure};
 use change::exit_record::Holder;
 use change::{Content, Entry, NewValidators, Statement};
-use cluster::words::{count, duration};
-use cluster::{GroupKey, shown_address};
+use cluster::GroupKey;
+use cluster::words::count;
 use custody::{Consent, EnvelopeKey};
-use dkg::NOTICE_EPOCHS;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
 use signer::ShareSigner;
 use staking::burn::{self, Money};
 use staking::chain_view::ChainView;
-use store::chain_file::ChainFile;
-use store::clock::{EpochClock, unix_now};
+use store::clock::unix_now;
 use store::exits::ExitStore;
 use store::lock_rotation::NodePaths;
 
+use self::texts::{describe_group, describe_notice_period, exit_file_warnings, unknown_withdrawal_warning};
 use super::pending_changes::PendingChanges;
 use super::{builders, screen};
 use crate::arguments::Approver;
@@ -34,7 +34,7 @@ pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
 /// A change that this node has checked and is able to carry out, with the text to show to the operator.
 #[derive(Default)]
-pub(super) struct Checked {
+pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
     operators: Vec<String>,
     /// The lines that describe the change, except for changes to the set of operators.
@@ -52,16 +52,16 @@ pub(super) struct Checked {
     spec: Option<Spec>,
 }
 
-/// A suggestion that has passed this node's checks, and awaits the operator's confirmation.
-pub(in crate::command) struct Proposal<'a> {
+/// A suggested change of the cluster that has passed this node's checks, and awaits the operator's confirmation.
+pub(in crate::command) struct CheckedSuggestion<'a> {
     pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
     /// The suggestion's signed statement, if the suggestion is new and not yet stored.
     pub(super) new: Option<Statement>,
-    pub(super) checked: Checked,
+    pub(super) checked: CheckedChange,
 }
 
-impl Proposal<'_> {
+impl CheckedSuggestion<'_> {
     /// Returns the verification number that all operators and a joining operator compare, or `None` if nobody joins.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.pending_changes.lock, &self.entry)
@@ -82,7 +82,7 @@ impl Proposal<'_> {
 
 /// The answers that the operator has given on the command line, with `--yes` and `--number`.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Given<'a> {
+pub(super) struct FlagAnswers<'a> {
     pub(super) yes: bool,
     pub(super) number: Option<&'a str>,
 }
@@ -90,6 +90,7 @@ pub(super) struct Given<'a> {
 /// Fetches the state of the chain from this operator's own beacon nodes.
 pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
+    // The beacon nodes come from `--beacon-node`, or from the settings that the node saved at its last start.
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
@@ -99,9 +100,9 @@ pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -
     Ok(pending_changes.runtime.block_on(terminal::asking_chain(fetch))?)
 }
 
-impl Checked {
-    fn new(pending_changes: &PendingChanges<'_>, approver: &Approver) -> Checked {
-        Checked { operators: pending_changes.operators(approver), ..Checked::default() }
+impl CheckedChange {
+    fn new(pending_changes: &PendingChanges<'_>, approver: &Approver) -> CheckedChange {
+        CheckedChange { operators: pending_changes.operators(approver), ..CheckedChange::default() }
     }
 
     /// Checks a change of any kind.
@@ -109,27 +110,33 @@ impl Checked {
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
-    ) -> anyhow::Result<Checked> {
+    ) -> anyhow::Result<CheckedChange> {
         match content {
             Content::Fees { .. } => {
                 let change =
                     Change { messages: content.registrations(&pending_changes.lock), ..Change::default() };
-                let review =
-                    Fees::read(pending_changes.node, &pending_changes.lock)?.review(&change, false)?;
-                Checked::of_fees(pending_changes, approver, content, review)
+                // The address comes from the suggestion, and not from this operator's command line.
+                let names_address = false;
+                let review = Fees::read(pending_changes.node, &pending_changes.lock)?
+                    .review(&change, names_address)?;
+                CheckedChange::of_fees(pending_changes, approver, content, review)
             }
             Content::Exit { .. } => {
-                Checked::of_exits(pending_changes, approver, content, chain(pending_changes, approver)?)
+                CheckedChange::of_exits(pending_changes, approver, content, chain(pending_changes, approver)?)
             }
-            Content::ExitFiles { .. } => {
-                Checked::of_exit_files(pending_changes, approver, content, chain(pending_changes, approver)?)
-            }
+            Content::ExitFiles { .. } => CheckedChange::of_exit_files(
+                pending_changes,
+                approver,
+                content,
+                chain(pending_changes, approver)?,
+            ),
             Content::Builders(list) => {
                 let builders::Review { lines, notes, warnings } =
                     builders::review(&store::builders::read(&pending_changes.node.data()), list)?;
-                Ok(Checked { lines, notes, warnings, ..Checked::new(pending_changes, approver) })
+                Ok(CheckedChange { lines, notes, warnings, ..CheckedChange::new(pending_changes, approver) })
             }
-            _ => Checked::of_ceremony(pending_changes, approver, content),
+            // All other changes add validators or replace the key shares, and so need a key ceremony.
+            _ => CheckedChange::of_ceremony(pending_changes, approver, content),
         }
     }
 
@@ -139,19 +146,19 @@ impl Checked {
         approver: &Approver,
         content: &Content,
         Review { text, warnings, pairs, .. }: Review,
-    ) -> anyhow::Result<Checked> {
+    ) -> anyhow::Result<CheckedChange> {
         let keys: Vec<_> = content
             .registrations(&pending_changes.lock)
             .iter()
             .map(|registration| GroupKey(registration.pubkey))
             .collect();
         let signer = Some(signer(pending_changes, approver, &keys)?);
-        Ok(Checked {
+        Ok(CheckedChange {
             lines: vec![text],
             fee_changes: pairs,
             warnings,
             signer,
-            ..Checked::new(pending_changes, approver)
+            ..CheckedChange::new(pending_changes, approver)
         })
     }
 
@@ -161,18 +168,18 @@ impl Checked {
         approver: &Approver,
         content: &Content,
         chain: ChainView,
-    ) -> anyhow::Result<Checked> {
+    ) -> anyhow::Result<CheckedChange> {
         let exits = content.exits(&pending_changes.lock);
         let warnings = exit::compare(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
         let signer = Some(signer(pending_changes, approver, &keys)?);
         let lines = vec![pending_changes.runtime.block_on(exit::consequences(&exits, &chain))];
-        Ok(Checked {
+        Ok(CheckedChange {
             lines,
             warnings,
             signer,
             spec: Some(chain.spec),
-            ..Checked::new(pending_changes, approver)
+            ..CheckedChange::new(pending_changes, approver)
         })
     }
 
@@ -182,7 +189,7 @@ impl Checked {
         approver: &Approver,
         content: &Content,
         chain: ChainView,
-    ) -> anyhow::Result<Checked> {
+    ) -> anyhow::Result<CheckedChange> {
         let exits = content.signed_exits(&pending_changes.lock);
         exit::require_indices(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
@@ -194,12 +201,12 @@ impl Checked {
             "A file cannot be recalled. It stays valid through every change of the cluster, also after its author has left.",
             "So confirm the suggestion with its author outside Phalanx.",
         ];
-        Ok(Checked {
+        Ok(CheckedChange {
             lines,
             notes: notes.map(str::to_owned).into(),
             signer,
             spec: Some(chain.spec),
-            ..Checked::new(pending_changes, approver)
+            ..CheckedChange::new(pending_changes, approver)
         })
     }
 
@@ -208,12 +215,15 @@ impl Checked {
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
-    ) -> anyhow::Result<Checked> {
+    ) -> anyhow::Result<CheckedChange> {
         let me = pending_changes.board().me();
-        if content.check(&pending_changes.lock, unix_now())?.operators.contains(&me) {
-            require_able(pending_changes, approver).context("this node cannot take part in the ceremony")?;
+        let needed = content.check(&pending_changes.lock, unix_now())?;
+        let is_participant = needed.operators.contains(&me);
+        if is_participant {
+            require_ready_for_ceremony(pending_changes, approver)
+                .context("this node cannot take part in the ceremony")?;
         }
-        let mut checked = Checked::new(pending_changes, approver);
+        let mut checked = CheckedChange::new(pending_changes, approver);
         if let Content::Validators(groups) = content {
             checked.describe_new_validators(pending_changes, groups)?;
         } else {
@@ -268,8 +278,9 @@ impl Checked {
     ) -> anyhow::Result<()> {
         let lock = &pending_changes.lock;
         let after = content.new_definition(lock)?.context("the change makes no lock")?;
-        self.warnings = screen::whole_keys(&lock.definition, &after);
-        self.exposes_whole_keys = !self.warnings.is_empty();
+        let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
+        self.exposes_whole_keys = !whole_key_warnings.is_empty();
+        self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
@@ -285,29 +296,26 @@ impl Checked {
             self.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
         }
         if matches!(content, Content::NewShares) {
-            let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
-            self.notes.push(limit.to_owned());
+            let caveat = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
+            self.notes.push(caveat.to_owned());
         }
-        let notice = notice(pending_changes);
+        let delay = describe_notice_period(pending_changes);
         self.notes.push(format!(
-            "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."
+            "The nodes make new key shares, which begin {delay} later. The old ones are kept until the new ones are safe."
         ));
         Ok(())
     }
 
     /// Returns three paragraphs for the operator: the description of the change, the notes on its consequences, and the warnings.
-    fn consequences(
-        &self,
-        pending_changes: &PendingChanges<'_>,
-        entry: &Entry,
-    ) -> anyhow::Result<[String; 3]> {
+    fn paragraphs(&self, pending_changes: &PendingChanges<'_>, entry: &Entry) -> anyhow::Result<[String; 3]> {
         let lock = &pending_changes.lock;
         let content = entry.content();
         let mut lines = self.lines.clone();
         let mut warnings = self.warnings.clone();
-        let adds_validators = matches!(content, Content::Validators(_));
+        // Adding validators also makes a new definition, but leaves the operators as they are.
+        let may_change_operators = !matches!(content, Content::Validators(_));
         if let Some(after) = content.new_definition(lock)?
-            && !adds_validators
+            && may_change_operators
         {
             lines.extend(screen::operators(lock, content, &after));
             warnings.extend(screen::lost_margin(&lock.definition, &after));
@@ -317,66 +325,72 @@ impl Checked {
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
-    /// Prints the full description of the suggestion. Returns the verification number if an operator is joining.
+    /// Prints the full description of the suggestion. Returns the verification number if an operator is joining. `will_ask` says whether a
+    /// question to the operator follows.
     pub(super) fn show(
         &self,
         pending_changes: &PendingChanges<'_>,
         entry: &Entry,
-        asks: bool,
+        will_ask: bool,
     ) -> anyhow::Result<Option<String>> {
         let number = screen::number(&pending_changes.lock, entry);
         let mut parts = vec![screen::head(pending_changes.board(), entry, &self.operators)];
-        parts.extend(self.consequences(pending_changes, entry)?);
+        parts.extend(self.paragraphs(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
-        show(&parts.join("\n\n"), asks)?;
+        print_for_decision(&parts.join("\n\n"), will_ask)?;
         Ok(number)
     }
 
-    /// Shows the suggestion, asks for confirmation, and stores the approval. `new` is the suggestion's statement if it is not stored yet.
+    /// Shows the suggestion, asks for confirmation, and stores the approval. `unstored` is the suggestion's signed statement, if that is
+    /// not stored yet.
     pub(super) fn approve(
         self,
         pending_changes: &mut PendingChanges<'_>,
-        (entry, new): (&Entry, Option<Statement>),
-        given: Given<'_>,
+        (entry, unstored): (&Entry, Option<Statement>),
+        answers: FlagAnswers<'_>,
     ) -> anyhow::Result<()> {
-        let number = self.show(pending_changes, entry, !given.yes)?;
+        let verification_number = self.show(pending_changes, entry, !answers.yes)?;
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
-        if let Err(error) =
-            ask_for_confirmation(self.word(entry.content()), number.as_deref(), given, needs_our_approval)
-        {
-            let stays_open = error.is::<terminal::Declined>() && new.is_none();
+        let word_to_type = self.word(entry.content());
+        let confirmation =
+            ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
+        if let Err(error) = confirmation {
+            // If the operator says no to a stored suggestion, the suggestion stays open. Explain how to close it.
+            let stays_open = error.is::<terminal::Declined>() && unstored.is_none();
             if !stays_open {
                 return Err(error);
             }
             let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
             bail!("you have not approved it, and it stays open. To end that: phalanx {verb} {}", entry.id);
         }
-        self.store(pending_changes, entry, new)?;
-        let entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
+        self.store(pending_changes, entry, unstored)?;
+        let updated_entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
         let done = if needs_our_approval {
             "You have approved it."
         } else {
             "It is suggested, and does not need your approval."
         };
-        terminal::say(&format!("\n{done} {}", what_follows(pending_changes, entry)))?;
+        terminal::say(&format!("\n{done} {}", describe_next_steps(pending_changes, updated_entry)))?;
         pending_changes.warn_unless_running();
         Ok(())
     }
 
-    /// Signs the confirmed change. Stores the suggestion if it is `new`, and this operator's approval if the change needs that approval.
+    /// Signs the confirmed change. Stores the suggestion's statement if it is `unstored`. Stores this operator's approval if the change
+    /// needs that approval.
     fn store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
         entry: &Entry,
-        new: Option<Statement>,
+        unstored: Option<Statement>,
     ) -> anyhow::Result<()> {
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
         let signatures = self.sign(pending_changes, entry.content())?;
-        let claim = pending_changes.claim()?;
+        // Lock the directory of suggestions, so that the node decides nothing meanwhile.
+        let directory_lock = pending_changes.claim()?;
         let now = unix_now();
         let board = &mut pending_changes.stored.board;
-        if let Some(suggestion) = &new {
+        if let Some(suggestion) = &unstored {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
         }
         let approval = if needs_our_approval {
@@ -384,18 +398,18 @@ impl Checked {
         } else {
             None
         };
-        if let Some(suggestion) = new {
+        if let Some(suggestion) = unstored {
             pending_changes.stored.store(&suggestion)?;
         }
         if let Some(approval) = approval {
             pending_changes.stored.store_approval(&approval, &signatures)?;
-            // Approving an exit overrides an earlier `exit drop` of that exit.
+            // An earlier `exit drop` may have left a note that forbids this exit. The approval deletes that note.
             let partial_exits = ExitStore::partial(&pending_changes.node.data());
             for (key, exit) in entry.content().exits(&pending_changes.lock) {
                 partial_exits.want_again(&key, exit.epoch);
             }
         }
-        drop(claim);
+        drop(directory_lock);
         Ok(())
     }
 
@@ -419,6 +433,7 @@ impl Checked {
         pending_changes: &PendingChanges<'_>,
         content: &Content,
     ) -> anyhow::Result<Vec<SignatureBytes>> {
+        // Only a change with exits has a `spec`. A signer without a `spec` is for the registrations of a fee change.
         let signatures = match (&self.signer, &self.spec) {
             (Some(signer), Some(spec)) => {
                 let exits = content.signed_exits(&pending_changes.lock);
@@ -440,43 +455,44 @@ impl Checked {
 }
 
 /// Prints the text that the operator decides on. If a question follows and the output is redirected, also prints the text to the terminal.
-pub(in crate::command) fn show(text: &str, asks: bool) -> anyhow::Result<()> {
-    if asks && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
+pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyhow::Result<()> {
+    if will_ask && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
         eprintln!("{text}");
     }
     terminal::say(text)
 }
 
 /// Returns a message that says whose approvals are still missing, and how those operators can approve.
-pub(super) fn what_follows(pending_changes: &PendingChanges<'_>, entry: &Entry) -> String {
+pub(super) fn describe_next_steps(pending_changes: &PendingChanges<'_>, entry: &Entry) -> String {
     let missing = entry.missing();
     let id = entry.id;
     let still_needed = entry.needed.count.saturating_sub(entry.approved().len());
     if still_needed == 0 {
-        if entry.content().recipient().is_some() {
+        let is_for_exit_files = entry.content().recipient().is_some();
+        if is_for_exit_files {
             return "Enough operators have approved, so its author gets the files.".to_owned();
         }
         return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned();
     }
-    let who = if still_needed >= missing.len() {
+    let approvers = if still_needed >= missing.len() {
         screen::names(&missing)
     } else {
         format!("{still_needed} more of {}", screen::names(&missing))
     };
-    let typist = if missing.contains(&pending_changes.board().me()) {
+    let instruction = if missing.contains(&pending_changes.board().me()) {
         "Type this here, and ask the others to type it"
     } else {
         "Ask them to type this"
     };
     format!(
-        "The nodes carry it out as soon as it is approved by {who}.\n{typist} at their own nodes:\n  phalanx approve {id}\n\
+        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}\n\
          With --yes, name it by these digits: {}",
         &id.hex()[..SAFE_DIGITS]
     )
 }
 
-/// Warns if `digits` is too short to identify a suggestion safely. With `--yes` nobody reads the description, so only the digits determine
-/// what is approved.
+/// Warns if `digits`, the start of a suggested change's hash, is too short to identify that change safely. With `--yes` nobody reads the
+/// description, so only the digits determine what is approved.
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
         eprintln!(
@@ -490,11 +506,11 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
 fn ask_for_confirmation(
     word: &str,
     number: Option<&str>,
-    given: Given<'_>,
+    given: FlagAnswers<'_>,
     needs_our_approval: bool,
 ) -> anyhow::Result<()> {
     match (number, given.number) {
-        (Some(number), Some(given)) if terminal::plain(number) != terminal::plain(given) => {
+        (Some(expected), Some(typed)) if terminal::plain(expected) != terminal::plain(typed) => {
             bail!(
                 "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
             )
@@ -505,12 +521,19 @@ fn ask_for_confirmation(
         (Some(_), None) if given.yes => {
             bail!("with a newcomer, --yes needs the number that all have compared: add it with --number")
         }
-        _ if given.yes => Ok(()),
-        (Some(_), _) => {
-            terminal::confirm("Do all operators and the newcomer see this number, and do you approve?", word)
-        }
-        _ => terminal::confirm(if needs_our_approval { "Approve?" } else { "Suggest it?" }, word),
+        _ => {}
     }
+    if given.yes {
+        return Ok(());
+    }
+    let question = if number.is_some() {
+        "Do all operators and the newcomer see this number, and do you approve?"
+    } else if needs_our_approval {
+        "Approve?"
+    } else {
+        "Suggest it?"
+    };
+    terminal::confirm(question, word)
 }
 
 /// Opens the signer for these validators, and checks that it holds this node's own shares. Peers attribute the signatures to this node's
@@ -536,12 +559,12 @@ fn signer(
 
 /// Checks that this node can take part in a ceremony. A problem found now is better than a ceremony that fails after all others have
 /// approved.
-fn require_able(
+fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // A restored node's shares may have expired. Without this rule, such nodes could remove the operator whose answer they are waiting for,
-    // and then sign with expired shares.
+    // A restored node's shares may have expired since the backup. The node waits for the other operators to confirm that the shares are
+    // current. Restored nodes must not get around that wait by removing a silent operator, or they could sign with expired shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
@@ -555,64 +578,10 @@ fn require_able(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // If the ledger has promised a handover to `phalanx edit`, this lock is outdated. A stopped node checks for that promise by itself.
+    // `phalanx edit` may already have set a last epoch for these key shares, which makes this cluster lock outdated. Ask the running node's
+    // ledger. A stopped node makes the same check by itself.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }
     Ok(())
-}
-
-/// Returns a warning for each operator who leaves the cluster while holding exit files.
-fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
-    let record = exit::record::read(pending_changes.node);
-    let mut warnings = Vec::new();
-    for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
-        let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
-        if has_files && content.removes(qbft::PeerIndex(position)) {
-            warnings.push(format!(
-                "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
-                 operator has to collect exit files now",
-                cluster::OperatorName::at(position)
-            ));
-        }
-    }
-    warnings
-}
-
-fn describe_group(group: &NewValidators) -> String {
-    format!(
-        "{}:\n  fees go to    {}\n  stake goes to {}",
-        count(group.count, "new validator"),
-        shown_address(group.fee_recipient),
-        shown_address(group.withdrawal)
-    )
-}
-
-/// Returns a warning if no existing validator has the new validators' withdrawal address.
-fn unknown_withdrawal_warning(pending_changes: &PendingChanges<'_>, group: &NewValidators) -> Option<String> {
-    let address = |position| pending_changes.lock.definition.addresses_of(position)?.withdrawal.address();
-    let is_known = (0..pending_changes.lock.validators.len())
-        .any(|position| address(position) == Some(group.withdrawal));
-    if is_known {
-        return None;
-    }
-    Some(format!(
-        "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
-        shown_address(group.withdrawal)
-    ))
-}
-
-/// Describes the time from a ceremony to the first epoch of its new shares, as a duration if the chain is known, and otherwise in epochs.
-fn notice(pending_changes: &PendingChanges<'_>) -> String {
-    let known = ChainFile::of(&pending_changes.node.data())
-        .known(pending_changes.lock.definition.fork_version)
-        .ok()
-        .flatten();
-    match known.map(|known| EpochClock::of(&known.spec)) {
-        Some(clock) => {
-            let seconds = NOTICE_EPOCHS * clock.slots_per_epoch * clock.slot_duration_ms / 1_000;
-            format!("about {}", duration(seconds))
-        }
-        None => format!("about {NOTICE_EPOCHS} epochs"),
-    }
 }

@@ -20,7 +20,7 @@ use store::chain_file::ChainFile;
 use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
-use super::consent::{self, Checked, Given, Proposal};
+use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
 use super::pending_changes::{PAUSE, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
@@ -41,7 +41,7 @@ pub(in crate::command) enum Next<'a> {
     /// This operator's earlier suggestion waits for the others, as the text says.
     Wait { id: Id, text: String },
     /// This operator approves a new suggestion.
-    Approve(Box<Proposal<'a>>),
+    Approve(Box<CheckedSuggestion<'a>>),
 }
 
 /// What an operator is told when it has got exit files.
@@ -69,11 +69,11 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
                 id
             }
             Next::Approve(proposal) => {
-                let Proposal { mut pending_changes, entry, new, checked } = *proposal;
+                let CheckedSuggestion { mut pending_changes, entry, new, checked } = *proposal;
                 checked.approve(
                     &mut pending_changes,
                     (&entry, new),
-                    Given { yes: arguments.common.yes, number: None },
+                    FlagAnswers { yes: arguments.common.yes, number: None },
                 )?;
                 entry.id
             }
@@ -117,7 +117,8 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     if let Some(entry) = awaited(&pending_changes) {
         require_same_request(&pending_changes, &entry, &wanted)?;
         let Some(exits) = combine(&pending_changes, &entry)? else {
-            let next = Next::Wait { id: entry.id, text: consent::what_follows(&pending_changes, &entry) };
+            let next =
+                Next::Wait { id: entry.id, text: consent::describe_next_steps(&pending_changes, &entry) };
             return Ok(Progress { written, next });
         };
         for (key, exit) in exits {
@@ -157,7 +158,7 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
         recipient: own_key(&pending_changes)?.recipient(),
     };
     let proposal = suggest::submit(pending_changes, flags, content, |pending_changes, content| {
-        Checked::of_exit_files(pending_changes, &flags.approver, content, chain)
+        CheckedChange::of_exit_files(pending_changes, &flags.approver, content, chain)
     })?;
     Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }

@@ -10,7 +10,7 @@ use cluster::{utc_time, words};
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
-use super::consent::{self, Checked, Given};
+use super::consent::{self, CheckedChange, FlagAnswers};
 use super::pending_changes::{PAUSE, PendingChanges};
 use super::screen;
 use crate::arguments::InviteFlags;
@@ -39,13 +39,13 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
         );
     }
     let entry = joined(&mut pending_changes, &pending, &example)?;
-    let checked = Checked::of(&pending_changes, &flags.common.approver, entry.content())?;
+    let checked = CheckedChange::of(&pending_changes, &flags.common.approver, entry.content())?;
     let can_ask = std::io::stdin().is_terminal() && !flags.no_wait;
     if can_ask && pending_changes.board().waits_for_me(&entry, unix_now()) {
-        return checked.approve(&mut pending_changes, (&entry, None), Given::default());
+        return checked.approve(&mut pending_changes, (&entry, None), FlagAnswers::default());
     }
     checked.show(&pending_changes, &entry, false)?;
-    terminal::say(&consent::what_follows(&pending_changes, &entry))
+    terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
 }
 
 /// An invitation that the node serves.
@@ -93,7 +93,7 @@ impl<'a> Invited<'a> {
             "the newcomer joins through this operator's node, which does not run: start it"
         );
         // The operator learns now if this node cannot take part. The approval checks the real change.
-        Checked::of(&pending_changes, approver, &example)?;
+        CheckedChange::of(&pending_changes, approver, &example)?;
         if earlier.is_none() {
             fresh.public_ip = pending_changes
                 .runtime

@@ -11,14 +11,14 @@ use staking::validator_status::Named;
 use store::clock::unix_now;
 
 use super::builders;
-use super::consent::{self, Checked, Proposal};
+use super::consent::{self, CheckedChange, CheckedSuggestion};
 use super::pending_changes::PendingChanges;
 use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
 /// Checks a change without a newcomer, and stores nothing.
-pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Proposal<'_>> {
+pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<CheckedSuggestion<'_>> {
     match arguments {
         Suggest::FeeRecipient { address, gas_limit, validators, common } => {
             fee_recipient(common, validators, *address, gas_limit.map(|gas| gas.0))
@@ -55,26 +55,26 @@ pub(super) fn submit<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
     content: Content,
-    check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<Checked>,
-) -> anyhow::Result<Proposal<'a>> {
+    check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<CheckedChange>,
+) -> anyhow::Result<CheckedSuggestion<'a>> {
     pending_changes.require_current_lock_for(&content)?;
     let (mut draft, now) = (pending_changes.board().clone(), unix_now());
     let suggestion = draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this")?;
     let entry = draft.entry(suggestion.id()).context("the suggestion is gone")?;
     draft.check_conflicts(entry.content(), Some(entry.id), now).context("cannot suggest this")?;
     let checked = check(&pending_changes, entry.content())?;
-    Ok(Proposal { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
+    Ok(CheckedSuggestion { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
 }
 
 /// Drafts a change that its author checks exactly as the other operators will.
 fn checked(
     flags: &SuggestFlags,
     content: impl FnOnce(&PendingChanges<'_>) -> anyhow::Result<Content>,
-) -> anyhow::Result<Proposal<'_>> {
+) -> anyhow::Result<CheckedSuggestion<'_>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let content = content(&pending_changes)?;
     submit(pending_changes, flags, content, |pending_changes, content| {
-        Checked::of(pending_changes, &flags.approver, content)
+        CheckedChange::of(pending_changes, &flags.approver, content)
     })
 }
 
@@ -83,7 +83,7 @@ fn fee_recipient<'a>(
     named: &[Named],
     address: Option<Address>,
     gas_limit: Option<u64>,
-) -> anyhow::Result<Proposal<'a>> {
+) -> anyhow::Result<CheckedSuggestion<'a>> {
     ensure!(
         address.is_some() || gas_limit.is_some(),
         "there is nothing to change: add an address, --gas-limit or both"
@@ -110,12 +110,12 @@ fn fee_recipient<'a>(
     let timestamp = change.messages.iter().map(|message| message.timestamp).max().unwrap_or_default();
     let content = Content::Fees { timestamp, groups: groups.into_iter().map(group).collect() };
     submit(pending_changes, flags, content, |pending_changes, content| {
-        Checked::of_fees(pending_changes, &flags.approver, content, review)
+        CheckedChange::of_fees(pending_changes, &flags.approver, content, review)
     })
 }
 
 /// Without names, all validators that can exit.
-fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Proposal<'a>> {
+fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<CheckedSuggestion<'a>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
     let (keys, positions) = (keys(&pending_changes, named, Some(&chain))?, positions(&pending_changes));
@@ -125,7 +125,7 @@ fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Proposa
         able.iter().map(|(key, index)| Exiting { position: positions[key], index: *index }).collect();
     let content = Content::Exit { epoch: chain.epoch(), validators };
     submit(pending_changes, flags, content, |pending_changes, content| {
-        Checked::of_exits(pending_changes, &flags.approver, content, chain)
+        CheckedChange::of_exits(pending_changes, &flags.approver, content, chain)
     })
 }
 

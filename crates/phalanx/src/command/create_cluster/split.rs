@@ -22,8 +22,9 @@ pub(super) const AFTERWARDS: &str = "A split does not change a validator's withd
 /// The size limit of a file that is examined as a possible keystore. A real keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: usize = 64 << 10;
 
-/// Limits on the search below the keystore directory: its depth, and its number of entries.
+/// The maximum depth of the search below the keystore directory.
 const MAX_DEPTH: usize = 6;
+/// The maximum number of files and directories that the search lists.
 const MAX_ENTRIES: usize = 100_000;
 
 /// One day in epochs. A history that ended longer ago may have been exported before its validator client was stopped.
@@ -50,15 +51,15 @@ pub(super) fn examine_directory(
             refuse_shares(path, &keys)?;
         }
     }
-    let split: BTreeSet<&Path> = keys.values().copied().collect();
-    for path in entries.iter().filter(|path| !split.contains(path.as_path())) {
+    let paths_to_split: BTreeSet<&Path> = keys.values().copied().collect();
+    for path in entries.iter().filter(|path| !paths_to_split.contains(path.as_path())) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        if name.ends_with(".json") && has_other_key(path, &keys) {
+        if name.ends_with(".json") && may_hold_other_key(path, &keys) {
             warnings.push(format!(
                 "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
                 path.display()
             ));
-        } else if name.ends_with(".json") && has_other_key(path, &BTreeMap::new()) {
+        } else if name.ends_with(".json") && is_keystore(path) {
             warnings.push(format!(
                 "{} is left out: it names a key that is split from another file",
                 path.display()
@@ -76,10 +77,12 @@ pub(super) fn examine_directory(
     Ok(warnings)
 }
 
-/// Returns warnings about keys in the history that are not split, and about histories that end in the future or long ago.
+/// Returns a warning for each key that the history has but the new cluster lacks. Also warns if a key's history ends in the future or long
+/// ago.
 pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Vec<String> {
-    let split: BTreeSet<_> = cluster.lock.validators.iter().map(|validator| validator.group_key.0).collect();
-    let now = EpochClock::of_network(&cluster.network).map(|clock| clock.current_epoch().0);
+    let cluster_keys: BTreeSet<_> =
+        cluster.lock.validators.iter().map(|validator| validator.group_key.0).collect();
+    let current_epoch = EpochClock::of_network(&cluster.network).map(|clock| clock.current_epoch().0);
     let mut last_targets = BTreeMap::new();
     for validator in &history.data {
         let last: &mut Option<u64> = last_targets.entry(validator.pubkey).or_default();
@@ -88,12 +91,12 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
         *last = highest_target.max(*last);
     }
     let mut warnings = Vec::new();
-    for (key, last) in last_targets {
-        if !split.contains(&key) {
+    for (key, last_target) in last_targets {
+        if !cluster_keys.contains(&key) {
             warnings.push(format!("the history also has {key}, which is not split: keep its keystore"));
             continue;
         }
-        let (Some(last), Some(now)) = (last, now) else { continue };
+        let (Some(last), Some(now)) = (last_target, current_epoch) else { continue };
         if last > now + 1 {
             warnings.push(format!(
                 "the history of {key} reaches epoch {last}, which is in the future: it is epoch {now}. The cluster does not attest for it \
@@ -133,14 +136,23 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     Ok(())
 }
 
-/// Whether the file looks like a keystore whose key is not among `keys`.
-fn has_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
+/// Whether the file looks like a keystore, with any key.
+fn is_keystore(path: &Path) -> bool {
+    let no_keys = BTreeMap::new();
+    may_hold_other_key(path, &no_keys)
+}
+
+/// Whether the file may hold a key that is not among `keys`. That includes a keystore that declares no public key, and a damaged keystore.
+fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
     if !path.is_file() {
         return false;
     }
     let json = cluster_files::read("keystore", path, "", MAX_KEYSTORE_BYTES).unwrap_or_default();
     match Keystore::from_json(&json) {
-        Ok(keystore) => keystore.public_key().is_none_or(|key| !keys.contains_key(&key)),
+        Ok(keystore) => {
+            let is_among_keys = keystore.public_key().is_some_and(|key| keys.contains_key(&key));
+            !is_among_keys
+        }
         // A file that does not parse may still be a damaged keystore, if it has a `crypto` field.
         Err(_) => json.windows(8).any(|part| part == b"\"crypto\""),
     }
@@ -148,18 +160,16 @@ fn has_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
 
 /// Lists the files and directories below `directory`, without following links. Also returns a warning for each directory that could not be
 /// searched completely.
-fn entries_below(directory: &Path) -> (Vec<PathBuf>, Vec<String>) {
+fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
     let mut found = Vec::new();
     let mut warnings = Vec::new();
-    let mut queue = VecDeque::from([(directory.to_owned(), 0)]);
+    let mut queue = VecDeque::from([(root.to_owned(), 0)]);
     while found.len() < MAX_ENTRIES
         && let Some((directory, depth)) = queue.pop_front()
     {
-        let mut is_read = false;
-        if let Ok(entries) = fs::read_dir(&directory)
-            && depth < MAX_DEPTH
-        {
-            is_read = true;
+        let listing = if depth < MAX_DEPTH { fs::read_dir(&directory).ok() } else { None };
+        let is_skipped = listing.is_none();
+        if let Some(entries) = listing {
             for entry in entries.flatten().take(MAX_ENTRIES - found.len()) {
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     queue.push_back((entry.path(), depth + 1));
@@ -167,7 +177,7 @@ fn entries_below(directory: &Path) -> (Vec<PathBuf>, Vec<String>) {
                 found.push(entry.path());
             }
         }
-        if !is_read || found.len() == MAX_ENTRIES {
+        if is_skipped || found.len() == MAX_ENTRIES {
             warnings.push(format!(
                 "the search for keystores that are left out ends at {}: look there yourself",
                 directory.display()

@@ -21,10 +21,11 @@ pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let messages = deposit_messages(arguments, &lock)?;
     let mut keys: Vec<GroupKey> = messages.iter().map(|message| GroupKey(message.pubkey)).collect();
+    // A validator has one message per amount, and these messages are adjacent. So `dedup` needs no sorting.
     keys.dedup();
-    let runtime = runtime()?;
-    let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &keys))?;
-    let signatures = runtime.block_on(signer.deposits(&Consent::given_by_operator(&messages)))?;
+    let executor = runtime()?;
+    let signer = executor.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &keys))?;
+    let signatures = executor.block_on(signer.deposits(&Consent::given_by_operator(&messages)))?;
     let deposits =
         messages.iter().zip(signatures).map(|(message, signature)| message.sign(signature)).collect();
     let index = signer.index();
@@ -47,11 +48,11 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
     let wanted = selected_validators(arguments, lock)?;
     let withdrawals = withdrawal_addresses(arguments, lock, &wanted)?;
-    eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), 1))));
-    terminal::warn(burn::check(
-        lock.definition.fork_version,
-        withdrawals.iter().map(|address| (Money::Stake, *address)),
-    )?);
+    let validators_per_entry = 1;
+    eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), validators_per_entry))));
+    let stake_recipients = withdrawals.iter().map(|address| (Money::Stake, *address));
+    let warnings = burn::check(lock.definition.fork_version, stake_recipients)?;
+    terminal::warn(warnings);
     let amounts_in_eth: Vec<String> =
         amounts.iter().map(|gwei| format!("{} ETH", cluster::words::eth(*gwei))).collect();
     let kind = if compounding { "compounding" } else { "not compounding" };
@@ -126,11 +127,11 @@ fn withdrawal_addresses(
 }
 
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
-    let count = count(partial.deposits.len(), "deposit");
+    let deposits = count(partial.deposits.len(), "deposit");
     let threshold = lock.definition.threshold;
     let operator = OperatorName::of_share(partial.share_index);
     terminal::say(&format!(
-        "{}: {count} signed by {operator}\nFiles of {threshold} operators make them complete: `phalanx \
+        "{}: {deposits} signed by {operator}\nFiles of {threshold} operators make them complete: `phalanx \
          deposit combine`",
         path.display()
     ))

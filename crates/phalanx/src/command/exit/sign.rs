@@ -32,15 +32,15 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
 
 /// Shows the planned exits, asks for confirmation, and then signs and delivers each partial exit.
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
-    let node = match &arguments.node_url {
+    let api_url = match &arguments.node_url {
         Some(url) => Some(url.0.clone()),
         None => arguments.validator_api.url(),
     };
-    if node.is_none() && arguments.output_dir.is_none() {
+    if api_url.is_none() && arguments.output_dir.is_none() {
         bail!("the node runs with --no-validator-api, so it takes no exit: write a file with --output-dir");
     }
     let is_offline = arguments.offline || arguments.beacon.endpoints().urls.is_empty();
-    let Planned { exits, spec, screen } =
+    let Planned { exits, spec, description } =
         if is_offline { plan_offline(arguments, lock)? } else { plan(arguments, lock).await? };
     let keys: Vec<GroupKey> = exits.iter().map(|(key, _)| *key).collect();
     let epoch = exits[0].1.epoch;
@@ -52,11 +52,12 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     )
     .await?;
     signers.iter().for_each(partials::warn_of);
-    eprintln!("{screen}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
+    eprintln!("{description}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
     if !arguments.yes {
         terminal::confirm("Sign?", "exit")?;
     }
     if arguments.output_dir.is_some() {
+        // Record that these exits are handed out as files.
         super::record::note(&arguments.node, Holder::File, &exits);
     }
     let consent = Consent::given_by_operator(&exits);
@@ -66,7 +67,7 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
             let signed_exit = SignedVoluntaryExit { message: *message, signature };
             let partial =
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
-            let delivered = deliver_exit(arguments, node.iter().cloned().collect(), lock, &partial).await;
+            let delivered = deliver_exit(arguments, api_url.iter().cloned().collect(), lock, &partial).await;
             delivered.with_context(|| {
                 format!(
                     "{done} of {} done, and none from validator {} on",
@@ -90,7 +91,7 @@ struct Planned {
     exits: Vec<(GroupKey, VoluntaryExit)>,
     spec: Spec,
     /// The text that the operator reads before confirming.
-    screen: String,
+    description: String,
 }
 
 /// Plans the exits of the selected validators, with their indices and states from a beacon node.
@@ -98,20 +99,24 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let data = arguments.node.data();
     let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
     let chain = chain.context("nothing was signed; on a machine without a network, add --offline")?;
-    let is_named = |key: &GroupKey| {
+    let matches_filters = |key: &GroupKey| {
         let matches_key = arguments.validator_public_key.is_none_or(|named| named == key.0);
         let index = chain.validators.get(key).map(|validator| validator.index);
         let matches_index = arguments.validator_index.is_none_or(|named| index == Some(named));
         matches_key && matches_index
     };
-    let is_selected =
+    let has_selection =
         arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
-    let wanted = able(lock, &chain, |key| is_selected && is_named(key), arguments.output_dir.is_some())?;
+    // `matches_filters` accepts every validator if no flag names one. Without `--all`, no validator is selected then.
+    let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
+    let writes_files = arguments.output_dir.is_some();
+    // Keep the wanted validators that are able to exit.
+    let wanted = able(lock, &chain, is_wanted, writes_files)?;
     let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
     require_begun(epoch, &chain)?;
     let exits: Vec<_> =
         wanted.iter().map(|(key, index)| (*key, VoluntaryExit { epoch, validator_index: *index })).collect();
-    Ok(Planned { screen: consequences(&exits, &chain).await, exits, spec: chain.spec })
+    Ok(Planned { description: consequences(&exits, &chain).await, exits, spec: chain.spec })
 }
 
 /// Plans one exit without a beacon node. The built-in or stored chain constants are enough, because an exit always uses the Capella fork
@@ -122,7 +127,8 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         (None, [only_validator]) => Some(only_validator.group_key),
         (None, _) => None,
     };
-    let (Some(key), Some(index), Some(epoch), Some(_)) =
+    // Offline, the flags must describe the whole exit, and the result can only be written to a file.
+    let (Some(key), Some(index), Some(epoch), Some(_output_dir)) =
         (key, arguments.validator_index, arguments.exit_epoch, &arguments.output_dir)
     else {
         bail!(
@@ -133,22 +139,22 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         lock.validators.iter().any(|validator| validator.group_key == key),
         "{key} is no validator of this cluster; `phalanx cluster show` lists them"
     );
-    let known = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
-    let spec = known.context("this chain is not built in: copy chain.json here from a node that has run, or name a beacon node")?.spec;
+    let known_chain = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
+    let spec = known_chain.context("this chain is not built in: copy chain.json here from a node that has run, or name a beacon node")?.spec;
     let now = EpochClock::of(&spec).current_epoch();
     if epoch > now.0 {
         terminal::warn([format!(
             "it is epoch {now} by this machine's clock, and no beacon node takes this exit before epoch {epoch}"
         )]);
     }
-    let screen = format!(
+    let description = format!(
         "An exit cannot be undone. It ends this validator:\n  {index}  {key}\nNo beacon node has confirmed that index. With a wrong one the \
          exit is not valid, which `phalanx exit broadcast --dry-run` shows."
     );
     Ok(Planned {
         exits: vec![(key, VoluntaryExit { epoch: Epoch(epoch), validator_index: index })],
         spec,
-        screen,
+        description,
     })
 }
 
@@ -163,6 +169,7 @@ async fn deliver_exit(
     let key = GroupKey(partial.public_key);
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
+        // An earlier `exit drop` may have left a note that forbids this exit. Signing the exit again deletes that note.
         pending.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
@@ -173,9 +180,10 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // A node that has kept running since `exit drop` still knows this signature, and will not store it again. So store the signature here.
+    // `exit drop` deletes the stored signature, but a running node keeps the signature in memory. That node sees nothing new now, and does
+    // not write the file again. So store the signature here.
     if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
-        pending.sign_anew(&key, partial.signed_exit)?;
+        pending.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );

@@ -76,12 +76,15 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
 
 /// Shows the changes, and asks for confirmation unless `--yes` is given.
 ///
-/// Without a terminal the question is skipped, except when the change returns to a former fee recipient.
+/// Without a terminal, an ordinary change needs no confirmation. A return to a former fee recipient always needs confirmation, so a script
+/// must pass `--yes` for it.
 fn confirm(review: &Review, is_confirmed: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-    let must_ask = review.is_return || std::io::stdin().is_terminal();
-    if is_confirmed || !must_ask {
+    let returns_to_former_recipient = review.is_return;
+    let needs_confirmation = returns_to_former_recipient || std::io::stdin().is_terminal();
+    let must_ask = needs_confirmation && !is_confirmed;
+    if !must_ask {
         return Ok(());
     }
     // Also print the changes to standard error, so that the operator sees them when the output is redirected.

@@ -14,7 +14,7 @@ use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::nicknames::Nicknames;
-use crate::command::changes::{self, Invited, Proposal, Summary};
+use crate::command::changes::{self, CheckedSuggestion, Invited, Summary};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -94,7 +94,11 @@ struct ExitFilesFound<'a> {
 
 impl<'a> ExitFilesFound<'a> {
     /// Returns what the operator has to approve in this cluster.
-    fn note(&mut self, name: &'a str, Progress { written, next }: Progress<'a>) -> Vec<Proposal<'a>> {
+    fn note(
+        &mut self,
+        name: &'a str,
+        Progress { written, next }: Progress<'a>,
+    ) -> Vec<CheckedSuggestion<'a>> {
         if written > 0 {
             self.new_files += written;
             self.with_new_files.push(name);
@@ -295,14 +299,14 @@ impl Outcome {
 /// A suggestion that has passed the checks of its cluster's node.
 struct Examined<'a> {
     cluster: &'a str,
-    proposal: Proposal<'a>,
+    proposal: CheckedSuggestion<'a>,
     summary: Summary,
 }
 
 /// Finds what can be approved in each cluster. One that fails is named, and stops no other.
 fn examine<'a>(
     clusters: &'a [Resolved],
-    mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<Proposal<'a>>>,
+    mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,
 ) -> (Vec<Examined<'a>>, Outcome) {
     let mut examine_one = |(cluster, command): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
         let command = command.as_ref().map_err(|error| anyhow::Error::msg(terminal::in_full(error)))?;
@@ -343,11 +347,11 @@ fn decide(
         proposals.push((cluster, proposal));
         summaries.push((cluster, summary));
     }
-    changes::show(&screen::page(&summaries), !yes)?;
+    changes::print_for_decision(&screen::page(&summaries), !yes)?;
     let numbers: Vec<String> = proposals.iter().filter_map(|(_, proposal)| proposal.number()).collect();
     let (clusters, number) = (numbers.len(), newcomers::number(numbers));
     number.iter().try_for_each(|number| {
-        changes::show(&format!("\n{}", newcomers::comparison(number, clusters)), !yes)
+        changes::print_for_decision(&format!("\n{}", newcomers::comparison(number, clusters)), !yes)
     })?;
     match (given, &number) {
         (Some(given), _) => newcomers::require_same(given, number.as_deref())?,

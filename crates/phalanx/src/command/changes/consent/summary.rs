@@ -6,7 +6,7 @@ use change::Content;
 use cluster::{Definition, shown_address};
 use qbft::PeerIndex;
 
-use super::Proposal;
+use super::CheckedSuggestion;
 use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::screen;
 
@@ -34,7 +34,7 @@ impl Consequence {
     }
 }
 
-impl Proposal<'_> {
+impl CheckedSuggestion<'_> {
     pub(in crate::command) fn summary(&self) -> anyhow::Result<Summary> {
         let nicknames = Nicknames::new(self.checked.operators.clone());
         let (lock, content) = (&self.pending_changes.lock, self.entry.content());
