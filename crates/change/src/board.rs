@@ -42,6 +42,7 @@ pub struct Board {
     entries: BTreeMap<Id, Entry>,
     /// The suggestion whose ceremony this node has begun.
     ceremony: Option<Id>,
+    /// The changes that the cluster has abandoned. They count as failed, whatever operators report about them.
     void: BTreeSet<Id>,
 }
 
@@ -90,8 +91,10 @@ impl Board {
         entries
     }
 
-    /// Returns all operators' reports that they have the new lock. The suggestions with the most reports come last, so that their reports
-    /// prevail if a faulty operator has reported several changes.
+    /// Returns all operators' reports that they have the new lock, sorted so that the suggestion with the most reports comes last.
+    ///
+    /// The order matters if a faulty operator has reported several changes. [`Ends`] keeps only the last of that operator's reports, which
+    /// is then the report about the best supported change.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -104,9 +107,10 @@ impl Board {
     }
 
     /// Returns the suggestions of the changes that have made new key shares.
-    pub fn finished_suggestions(&self) -> impl Iterator<Item = &Statement> {
-        let finished = self.entries.values().filter(|entry| entry.last_epoch().is_some());
-        finished.flat_map(Entry::statements).filter(|statement| statement.kind() == Kind::Suggestion)
+    pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &Statement> {
+        // The old key shares have a last epoch only if the change has made new shares.
+        let with_new_shares = self.entries.values().filter(|entry| entry.last_epoch().is_some());
+        with_new_shares.flat_map(Entry::statements).filter(|statement| statement.kind() == Kind::Suggestion)
     }
 
     /// Returns the suggestion with this ID, together with its statements.
@@ -116,11 +120,14 @@ impl Board {
 
     /// Whether the suggestion waits for an answer of this node's operator.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
-        let is_open = matches!(entry.state(now), State::Open | State::Agreed);
+        let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
+        // An approval needs both the signed statement and the operator's consent on this machine. The statement alone may have come
+        // back from a peer.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
-        is_open && is_asked && !has_refused && !has_approved_here
+        let has_answered = has_refused || has_approved_here;
+        accepts_answers && is_asked && !has_answered
     }
 
     /// Verifies a statement from a peer or from the disk, and adds it to the board. Returns whether the statement is new.
@@ -178,7 +185,7 @@ impl Board {
     /// [`Refusal::Conflict`].
     pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Refusal> {
         // An exit is always allowed, because it may be the only way out of a change that has gone wrong.
-        if content.is_exit() {
+        if content.publishes_exits() {
             return Ok(());
         }
         for other in self.entries.values() {
@@ -196,15 +203,21 @@ impl Board {
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         if self.ceremony == Some(entry.id) {
-            // A ceremony that is stuck blocks only other ceremonies, so the operators can still change their fees.
-            return proposed.changes_lock() || matches!(state, State::Agreed | State::Done);
+            // While this node is in a ceremony, no second ceremony may begin.
+            if proposed.changes_lock() {
+                return true;
+            }
+            // Other changes wait only if the ceremony goes well. So operators can still change their fees while a failed ceremony is
+            // stuck.
+            return matches!(state, State::Agreed | State::Done);
         }
         match state {
-            // The commitment ends once this node has released its signatures, which cannot be taken back anyway. Otherwise an
-            // operator could block all further changes by withholding its own signatures.
+            // The commitment ends once this node has released its signatures, because the node has then done its part. Otherwise another
+            // operator could block all further changes by never signing.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
+            // A finished ceremony has replaced the lock, so further changes have to wait for the switch to the new lock.
             State::Done => entry.content().changes_lock(),
             _ => false,
         }
@@ -233,7 +246,9 @@ impl Board {
     /// Signs a decline for this node's operator. A decline by the author withdraws the suggestion.
     ///
     /// # Errors
-    /// The suggestion is closed, does not need this operator, or this node has done its part.
+    /// [`Refusal::TooLate`] if this node has done its part, or if the change is done. [`Refusal::Closed`] if the suggestion has ended in
+    /// another way. [`Refusal::Unknown`] if the board lacks the suggestion. Adding the decline fails with [`Refusal::NotAsked`] if this
+    /// operator has no say.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
         let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
@@ -297,7 +312,9 @@ impl Board {
         self.ceremony = id;
     }
 
-    /// Copies the set of [void](Ends::void) changes from `ends`. Call this before loading the stored statements.
+    /// Tells the board which changes the cluster has [abandoned](Ends::void).
+    ///
+    /// Call this before loading the stored statements. The board looks a suggestion up in this set only when the suggestion is added.
     pub fn set_void(&mut self, ends: &Ends) {
         self.void = ends.void_changes().clone();
     }
@@ -313,26 +330,21 @@ impl Board {
         let mut may_begin_ceremony = self.ceremony.is_none() && !has_new_lock;
         for entry in self.entries() {
             let id = entry.id;
-            let state = entry.state(now);
-            if !entry.content().changes_lock() {
-                // The signatures for exit files are encrypted, and only the author's command can read them. That command, not the node,
-                // releases the author's signatures once it has the complete exits.
-                let is_encrypted = entry.content().recipient().is_some();
-                let is_left_to_command = is_encrypted && entry.author == self.me;
-                if self.may_act(entry, now) && !entry.has(Kind::Signatures, self.me) && !is_left_to_command {
+            if entry.content().changes_lock() {
+                let is_supported = matches!(entry.state(now), State::Agreed | State::Done);
+                if self.ceremony == Some(id) && !is_supported {
+                    actions.push(Action::CallOff(id));
+                } else if may_begin_ceremony && self.may_act(entry, now) {
+                    may_begin_ceremony = false;
+                    actions.push(Action::Begin(id));
+                }
+            } else {
+                if self.should_release(entry, now) {
                     actions.push(Action::Release(id));
                 }
-                // Released signatures cannot be taken back. So once a threshold of them exists, they are combined even if an operator
-                // declines.
-                let is_complete = !is_encrypted && entry.signatures().count() >= entry.needed.count;
-                if is_complete && state != State::Done && now < entry.suggestion.expires {
+                if should_combine(entry, now) {
                     actions.push(Action::Combine(id));
                 }
-            } else if self.ceremony == Some(id) && !matches!(state, State::Agreed | State::Done) {
-                actions.push(Action::CallOff(id));
-            } else if may_begin_ceremony && self.may_act(entry, now) {
-                may_begin_ceremony = false;
-                actions.push(Action::Begin(id));
             }
             if let Some(last_epoch) = entry.last_epoch()
                 && entry.content().removes(self.me)
@@ -341,6 +353,17 @@ impl Board {
             }
         }
         actions
+    }
+
+    /// Whether this node has to send its partial signatures for a change that needs no ceremony.
+    fn should_release(&self, entry: &Entry, now: u64) -> bool {
+        // The node of the author of exit files releases nothing. The author's command does that, after writing the files.
+        let makes_exit_files = entry.content().recipient().is_some();
+        if makes_exit_files && entry.author == self.me {
+            return false;
+        }
+        let has_released = entry.has(Kind::Signatures, self.me);
+        self.may_act(entry, now) && !has_released
     }
 
     /// Removes the suggestions that expired long enough ago, and returns their IDs. Keeps the suggestion of a running ceremony, and those
@@ -403,6 +426,19 @@ impl Board {
     }
 }
 
+/// Whether a node has to combine the released partial signatures of a change that needs no ceremony.
+fn should_combine(entry: &Entry, now: u64) -> bool {
+    // The signatures for exit files are encrypted, so no node can combine them.
+    let makes_exit_files = entry.content().recipient().is_some();
+    if makes_exit_files || entry.state(now) == State::Done {
+        return false;
+    }
+    // Released signatures cannot be taken back. So a threshold of them is combined even if an operator has declined since.
+    let has_threshold = entry.signatures().count() >= entry.needed.count;
+    has_threshold && now < entry.suggestion.expires
+}
+
+/// Whether the suggestion expired so long ago that nodes no longer keep it.
 fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
@@ -410,17 +446,22 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 /// Checks that the operator may make this statement about the suggestion. Signatures are large, so they are accepted only after enough
 /// operators have approved.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    let is_authors_statement =
+    // The author may make and withdraw a suggestion even if the change does not need the author's approval.
+    let is_suggestion_or_withdrawal =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
-    if !is_authors_statement && !entry.needed.operators.contains(&operator) {
+    let may_speak = is_suggestion_or_withdrawal || entry.needed.operators.contains(&operator);
+    if !may_speak {
         return Err(Refusal::NotAsked);
     }
-    let fits = match body {
+    let content = entry.content();
+    let is_expected = match body {
         Body::Signatures { signatures, .. } => {
-            !entry.content().changes_lock() && entry.had_approvals() && entry.content().fits(signatures.len())
+            !content.changes_lock()
+                && entry.had_approvals()
+                && content.allows_signature_count(signatures.len())
         }
-        Body::Changed { .. } => entry.content().changes_lock() && entry.had_approvals(),
+        Body::Changed { .. } => content.changes_lock() && entry.had_approvals(),
         _ => true,
     };
-    if fits { Ok(()) } else { Err(Refusal::Misplaced) }
+    if is_expected { Ok(()) } else { Err(Refusal::Misplaced) }
 }

@@ -21,7 +21,8 @@ pub struct BuilderReport {
     list: BuilderList,
     /// The hash of the data that the node signs for all its builders, including the builders in its own settings. Peers can compare the
     /// hash without learning the builders' URLs, which may contain a password.
-    signed: Root,
+    #[serde(rename = "signed")]
+    data_hash: Root,
 }
 
 impl BuilderReport {
@@ -30,7 +31,7 @@ impl BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
         // `hash_bytes` returns an input of up to 32 bytes unhashed. `DOMAIN` alone is longer, so this input is always hashed.
-        BuilderReport { list, signed: Root(hash_bytes(&[DOMAIN, &json].concat())) }
+        BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
 
@@ -58,11 +59,12 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// Returns the peers whose builders differ from those in the report `own`. A peer whose release has no list of builders differs as soon
-    /// as the cluster lists a builder.
+    /// Returns the peers whose builders differ from this node's, given this node's report `own`. Both the cluster's list and the hash of
+    /// the data that a node signs for its builders are compared.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
-            Some(report) => report.signed != own.signed || report.list.builders != own.list.builders,
+            Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,
+            // The peer's release knows no list of builders, which is the same as an empty list.
             None => !own.list.builders.is_empty(),
         };
         self.reports.iter().filter(|(_, report)| differs(report)).map(|(peer, _)| *peer).collect()

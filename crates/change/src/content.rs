@@ -32,7 +32,8 @@ pub enum Content {
         /// The validators.
         validators: Vec<Exiting>,
     },
-    /// Exits that are signed but not published. Only the author can decrypt the signatures, and keeps the complete exits for later.
+    /// Exits that are signed but not published. The signatures are encrypted for the author. The author combines them, and keeps the
+    /// complete exits as files.
     ExitFiles {
         /// The epoch that all operators sign.
         epoch: Epoch,
@@ -41,8 +42,9 @@ pub enum Content {
         /// The public key for which the signatures are encrypted.
         recipient: String,
     },
-    /// The builders that proposers ask for bids from the Gloas fork on. No key share signs the list, so each operator releases an empty
-    /// list of signatures.
+    /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
+    ///
+    /// No key share signs the list, so each operator releases an empty list of signatures.
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
@@ -125,10 +127,13 @@ impl Newcomer {
         if self.addresses.len() > ADDRESSES || !self.addresses.iter().all(is_plain) {
             return Err(impossible("the addresses of the new operator cannot be used"));
         }
-        match self.record.parse::<Enr>() {
-            Ok(enr) if enr.as_str() == self.record => Ok(enr),
-            _ => Err(impossible("the record of the new operator is not valid")),
+        let invalid = || impossible("the record of the new operator is not valid");
+        let enr = self.record.parse::<Enr>().map_err(|_| invalid())?;
+        // Only the canonical spelling of the ENR is accepted.
+        if enr.as_str() != self.record {
+            return Err(invalid());
         }
+        Ok(enr)
     }
 }
 
@@ -184,7 +189,7 @@ impl Content {
 
     /// Returns the exits that the nodes are to publish.
     pub fn exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
-        if self.is_exit() { self.signed_exits(lock) } else { Vec::new() }
+        if self.publishes_exits() { self.signed_exits(lock) } else { Vec::new() }
     }
 
     /// Returns the public key for which the signatures are encrypted. Only a change that makes exit files has such a key.
@@ -192,12 +197,17 @@ impl Content {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
 
-    /// Whether a node may release this many signatures for the change. Encryption adds some overhead, which takes the room of extra
-    /// signatures.
-    pub(crate) fn fits(&self, signatures: usize) -> bool {
-        let signers = self.signers().len();
-        let room = if self.recipient().is_some() { signers / 64 + 32 } else { 0 };
-        (signers..=signers + room).contains(&signatures)
+    /// Whether an operator may release a list of `count` signatures for this change. The list has one signature per validator.
+    ///
+    /// For exit files the list may be longer. It then holds encrypted bytes, and the encryption adds a header and authentication tags.
+    pub(crate) fn allows_signature_count(&self, count: usize) -> bool {
+        const HEADER_ENTRIES: usize = 32;
+        const VALIDATORS_PER_EXTRA_ENTRY: usize = 64;
+        let validators = self.signers().len();
+        let is_encrypted = self.recipient().is_some();
+        let overhead =
+            if is_encrypted { HEADER_ENTRIES + validators / VALIDATORS_PER_EXTRA_ENTRY } else { 0 };
+        (validators..=validators + overhead).contains(&count)
     }
 
     /// Returns the exits that the change signs, whether they are to be published or kept as files.
@@ -270,7 +280,7 @@ impl Content {
     /// # Errors
     /// The change is impossible.
     pub fn new_definition(&self, lock: &Lock) -> Result<Option<Definition>, Refusal> {
-        Ok(self.preview(lock)?.map(|(definition, _)| definition))
+        Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
 
     /// Checks a change that was suggested at `created`, in Unix seconds, and returns who has to approve it. A ceremony needs every operator
@@ -279,7 +289,7 @@ impl Content {
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
     pub fn check(&self, lock: &Lock, created: u64) -> Result<Needed, Refusal> {
-        if let Some((_, dealers)) = self.preview(lock)? {
+        if let Some((_, dealers)) = self.check_ceremony(lock)? {
             return Ok(Needed { count: dealers.len(), operators: dealers.into_iter().collect() });
         }
         match self {
@@ -317,8 +327,10 @@ impl Content {
         Ok(())
     }
 
-    /// Whether an operator must not approve both changes at the same time. A new lock cancels all other suggestions. Two changes of the
-    /// builders, or of one validator's fees, would overwrite each other.
+    /// Whether an operator must not approve both changes at the same time.
+    ///
+    /// A new lock cancels all other suggestions, so it conflicts with every change. Two lists of builders would overwrite each other. So
+    /// would two changes of the same validator's fees.
     pub fn conflicts_with(&self, other: &Content) -> bool {
         if self.changes_lock() || other.changes_lock() {
             return true;
@@ -334,17 +346,19 @@ impl Content {
     }
 
     /// Whether the change publishes exits. A change that only makes exit files does not.
-    pub fn is_exit(&self) -> bool {
+    pub fn publishes_exits(&self) -> bool {
         matches!(self, Content::Exit { .. })
     }
 
     /// Checks a change that needs a ceremony. Returns the new definition and the operators whose shares take part, or `None` if the change
     /// needs no ceremony.
-    fn preview(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
+    fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self {
+            // A helper is a leaving operator that still takes part in the ceremony.
             let all_helpers_leave = helping.iter().all(|helper| leaving.contains(helper));
-            if !is_distinct(leaving) || !is_distinct(helping) || !all_helpers_leave {
+            let are_lists_valid = is_distinct(leaving) && is_distinct(helping) && all_helpers_leave;
+            if !are_lists_valid {
                 return Err(impossible("it names an operator twice, or a helper that does not leave"));
             }
         }
@@ -357,9 +371,13 @@ impl Content {
     }
 }
 
+/// Checks a list of builders that was suggested at `created`, in Unix seconds.
 fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
+    // Only the placeholder for a missing list has no timestamp.
+    let is_undated = !list.is_agreed();
     // The list with the latest timestamp wins, so a timestamp in the future would block later lists.
-    if !list.is_agreed() || list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S) {
+    let is_dated_ahead = list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S);
+    if is_undated || is_dated_ahead {
         return Err(impossible(
             "its list of builders has no date, or is dated ahead: check this machine's clock",
         ));
@@ -367,8 +385,11 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
     list.check().map_err(|why| impossible(why.to_string()))
 }
 
+/// Checks a change of fees. Each group gives one fee recipient and one gas limit to its validators.
 fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
-    if groups.len() > GROUPS || groups.iter().any(|group| group.validators.is_empty()) {
+    // The message calls a group without validators an unused value.
+    let has_unused_group = groups.iter().any(|group| group.validators.is_empty());
+    if groups.len() > GROUPS || has_unused_group {
         return Err(impossible(format!(
             "a suggestion has at most {GROUPS} different values, and no unused one"
         )));
@@ -376,6 +397,7 @@ fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
     reject_zero_address(groups.iter().map(|group| group.fee_recipient))
 }
 
+/// Checks the groups of new validators, and returns the addresses of each new validator.
 fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Refusal> {
     let count: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
     if count > NEW_VALIDATORS as u64 || groups.iter().any(|group| group.count == 0) {

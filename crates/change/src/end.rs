@@ -1,8 +1,9 @@
-//! The proof that a cluster lock has ended (docs/protocol/recovery.md).
+//! Proofs that a cluster lock was replaced (docs/protocol/recovery.md). The replacement is called the lock's *end*.
 //!
-//! A newer lock alone does not prove that it replaced this lock, or from which epoch. The proof is that f + 1 operators of the ended lock
-//! report the same change, because one of them is honest. Verifying the reports takes only the ended lock, so any node can pass them on at
-//! any later time.
+//! A newer lock alone does not prove that it replaced this lock, or from which epoch. So each operator of the old lock signs a *report* of
+//! the change. Equal reports of f + 1 operators are a proof, because one of these operators is honest.
+//!
+//! The old lock is enough to verify the reports. So any node can pass them on at any later time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +17,18 @@ use crate::refusal::Refusal;
 use crate::statement::{Body, Id, Statement};
 
 /// The most locks that a node asks about at once.
-const ASKED_LOCKS: usize = 32;
+const MAX_ASKED_LOCKS: usize = 32;
 
 /// Reports with a later epoch are ignored. No chain gets that far, and the ledger would refuse a much larger epoch.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The most reports that one message carries. All reports about a single lock always fit.
-const PASSED_REPORTS: usize = 512;
+const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
 /// The first bytes of [`Lock::shares_hash`], by which a node announces its key shares on each connection.
 pub type SharesTag = [u8; 8];
 
-/// The parts of a cluster lock that are needed to verify reports of its end.
+/// The parts of a cluster lock that are needed to verify reports that the lock was replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
     /// The lock's hash.
@@ -53,7 +54,7 @@ impl LockSummary {
     }
 }
 
-/// How a cluster lock was replaced. An end with a last epoch sorts above an end without one.
+/// The replacement of a cluster lock: which change replaced the lock, and until which epoch the lock's key shares may sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End {
     /// The last epoch of the lock's key shares. `None` if the change only added validators, so that the shares stay valid.
@@ -67,11 +68,11 @@ pub struct End {
 pub struct Ends {
     key: NodeKey,
     node: NodePublicKey,
-    /// The node's locks with the reports of their ends, from the present lock to the oldest.
+    /// The node's locks, from the present lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
     /// The changes that the cluster has abandoned, as this node's operator has confirmed.
     void: BTreeSet<Id>,
-    /// The suggestions that have removed operators, for the changes that are proven.
+    /// The suggestions that have removed operators. A suggestion is stored only once its change is proven.
     removals: BTreeMap<Id, Statement>,
 }
 
@@ -79,23 +80,50 @@ pub struct Ends {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
-    /// The operators' reports.
+    /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<Statement>,
-    /// The suggestions that name the removed operators. A report contains its suggestion's hash, so the reports prove the suggestion too.
+    /// The suggestions of those reported changes that removed operators. A report names its suggestion by hash, so a sender cannot
+    /// substitute another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Statement>,
 }
 
-/// The verified reports about one lock, keyed by operator and by whether the report has a last epoch.
+/// The operators' verified reports that one lock was replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Reports(BTreeMap<(u8, bool), (End, Statement)>);
+struct Reports {
+    by_key: BTreeMap<ReportKey, (End, Statement)>,
+}
 
-/// One lock's entry in the file that stores the ends of locks.
+/// Identifies a report about one lock. An operator can make two such reports: that a change added validators, and that a later change
+/// replaced the key shares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ReportKey {
+    operator: u8,
+    replaces_shares: bool,
+}
+
+/// How much the reports about one lock prove. A later variant proves more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Proven {
+    Nothing,
+    ValidatorsAdded,
+    SharesReplaced,
+}
+
+impl End {
+    /// Whether the change made new key shares. Otherwise the change only added validators.
+    fn replaces_shares(&self) -> bool {
+        self.last_epoch.is_some()
+    }
+}
+
+/// The stored form of one lock, with the operators' reports that the lock was replaced.
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredLock {
     lock: LockSummary,
     reports: Vec<Statement>,
-    /// The void changes of all locks. Only the present lock's entry has this field. Release 0.3.0 ignores the field.
+    /// The changes that the cluster has abandoned, for all locks. Only the present lock's entry has this field. Release 0.3.0 ignores the
+    /// field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
     /// The suggestions that removed operators from any lock. Only the present lock's entry has this field. Release 0.4.0 ignores the field.
@@ -104,53 +132,71 @@ struct Stored {
 }
 
 impl Reports {
-    /// Returns the end that enough operators report. If several ends are proven, an end with a last epoch is preferred.
-    fn end(&self, lock: &LockSummary) -> Option<End> {
+    /// Returns the replacement of `lock` that enough operators report. If two are proven, returns the one that replaced the key shares.
+    fn proven_end(&self, lock: &LockSummary) -> Option<End> {
         // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes.
         // Every ceremony of such a cluster has at least two operators that can report it.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
-        let reported_ends = || self.0.values().map(|(end, _)| *end);
+        let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
+        // An `End` is ordered by its last epoch first, and `None` is lowest. So new key shares rank above added validators.
         reported_ends().filter(is_proven).max()
     }
 
-    fn statements(&self) -> impl Iterator<Item = Statement> {
-        self.0.values().map(|(_, statement)| statement.clone())
+    /// Returns how much these reports prove about `lock`.
+    fn proven(&self, lock: &LockSummary) -> Proven {
+        let Some(end) = self.proven_end(lock) else { return Proven::Nothing };
+        if end.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
     }
 
-    /// Adds this node's own signed report of the end, if the node is an operator of the lock. Returns whether a report was added.
-    fn sign(&mut self, lock: &LockSummary, end: End, (key, node): (&NodeKey, &NodePublicKey)) -> bool {
+    fn statements(&self) -> impl Iterator<Item = Statement> {
+        self.by_key.values().map(|(_, statement)| statement.clone())
+    }
+
+    /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
+    ///
+    /// Nothing is added if the node is no operator of the lock, or if the node has already made a report of this kind.
+    fn add_own_report(
+        &mut self,
+        lock: &LockSummary,
+        end: End,
+        node_key: &NodeKey,
+        node: &NodePublicKey,
+    ) -> bool {
         let Some(me) = lock.position(node) else { return false };
-        let report_key = (me.0, end.last_epoch.is_some());
-        if self.0.contains_key(&report_key) {
+        let report_key = ReportKey { operator: me.0, replaces_shares: end.replaces_shares() };
+        if self.by_key.contains_key(&report_key) {
             return false;
         }
         let body = Body::Changed { id: end.id, last_epoch: end.last_epoch };
-        self.0.insert(report_key, (end, Statement::sign(lock.hash, me, body, key)));
+        self.by_key.insert(report_key, (end, Statement::sign(lock.hash, me, body, node_key)));
         true
     }
 }
 
 impl Ends {
-    /// Loads what [`Ends::to_json`] has written, for a node with this lock and key. Damaged data is skipped, because peers send the reports
-    /// about the remaining locks again.
+    /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
+    ///
+    /// Damaged data is skipped. The node asks its peers about each lock that it still knows, and so gets that lock's reports back.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
-        let stored: Vec<Stored> = serde_json::from_slice(json).unwrap_or_default();
+        let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
-        let void = stored.iter().flat_map(|entry| &entry.void).copied().collect();
-        let mut ends = Ends { node: key.public_key(), key, locks, void, removals: BTreeMap::new() };
+        let abandoned_changes = stored.iter().flat_map(|entry| &entry.void).copied().collect();
+        let mut ends =
+            Ends { node: key.public_key(), key, locks, void: abandoned_changes, removals: BTreeMap::new() };
         ends.begin(present);
+        // Each report is verified and added alone, so that a damaged report does not discard the others.
         for report in stored.iter().flat_map(|entry| &entry.reports) {
             let _ = ends.take(std::slice::from_ref(report));
         }
         for suggestion in stored.iter().flat_map(|entry| &entry.removals) {
-            ends.take_removal(suggestion);
+            ends.add_removal(suggestion);
         }
         ends
     }
 
-    /// Makes `present` the node's present lock, with no reports about its end.
+    /// Makes `present` the node's present lock. The earlier locks become former locks.
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
@@ -161,11 +207,11 @@ impl Ends {
     pub fn void(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
-            held_reports.0.retain(|_, (end, _)| end.id != id);
+            held_reports.by_key.retain(|_, (end, _)| end.id != id);
         }
     }
 
-    /// Returns the changes that are [void](Ends::void).
+    /// Returns the changes that the cluster has [abandoned](Ends::void).
     pub fn void_changes(&self) -> &BTreeSet<Id> {
         &self.void
     }
@@ -175,7 +221,7 @@ impl Ends {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();
         // The first entry, which is the present lock's, takes the void changes and the removals. The other entries get empty lists.
-        let stored = self.locks.iter().map(|(lock, held_reports)| Stored {
+        let stored = self.locks.iter().map(|(lock, held_reports)| StoredLock {
             lock: lock.clone(),
             reports: held_reports.statements().collect(),
             void: std::mem::take(&mut void),
@@ -184,14 +230,20 @@ impl Ends {
         serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
     }
 
-    /// Returns the proven end of the present key shares, or otherwise that of the present lock.
+    /// Returns the lock that the node runs, with the reports that this lock was replaced.
+    fn present(&self) -> &(LockSummary, Reports) {
+        &self.locks[0]
+    }
+
+    /// Returns the proven change that replaced the present key shares. If there is none, returns the proven change that added validators to
+    /// the present lock, if any.
     pub fn end(&self) -> Option<End> {
-        let (present, held_reports) = &self.locks[0];
-        // Locks that differ only in added validators have the same key shares, so the earliest end of any of them counts.
+        let (present, present_reports) = self.present();
+        // Locks that differ only in added validators have the same key shares. The earliest last epoch of any such lock counts.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
-        let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.end(lock));
-        let end_of_shares = proven_ends.filter(|end| end.last_epoch.is_some()).min();
-        end_of_shares.or_else(|| held_reports.end(present))
+        let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
+        let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
+        replacement_of_shares.or_else(|| present_reports.proven_end(present))
     }
 
     /// Returns the last epoch in which the present key shares may sign, if it is proven.
@@ -199,12 +251,12 @@ impl Ends {
         self.end()?.last_epoch
     }
 
-    /// Whether the change that has ended the present key shares is known to have removed this node's operator.
+    /// Whether a proven change has removed this node's operator from the present lock.
     pub fn is_removed(&self) -> bool {
         let Some(end) = self.end() else { return false };
         let Some(removal) = self.removals.get(&end.id) else { return false };
         let Body::Suggestion(suggestion) = &removal.body else { return false };
-        let (present, _) = &self.locks[0];
+        let (present, _) = self.present();
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
@@ -213,27 +265,30 @@ impl Ends {
         self.locks[1..].iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs this node's report that the ceremony of a change is complete. Returns whether the report is new.
+    /// Signs this node's report that a ceremony has replaced the present lock. Returns whether the report is new.
     ///
-    /// If the change ends the key shares, every lock with these shares gets a report. Otherwise a peer that missed an earlier addition of
-    /// validators would learn only of that addition, and never that its shares have ended.
+    /// If the ceremony made new key shares, the node also signs a report for each former lock that has the present shares. A peer may still
+    /// run such a lock, because it missed an addition of validators. That peer can verify only reports about its own lock.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
         }
-        let LockSummary { hash, shares, .. } = self.locks[0].0;
+        let (present, _) = self.present();
+        let present_hash = present.hash;
+        let present_shares = present.shares;
         let mut is_new = false;
         for (lock, held_reports) in &mut self.locks {
-            let is_present_lock = lock.hash == hash;
-            let have_its_shares_ended = lock.shares == shares && end.last_epoch.is_some();
-            if is_present_lock || have_its_shares_ended {
-                is_new |= held_reports.sign(lock, end, (&self.key, &self.node));
+            let is_present_lock = lock.hash == present_hash;
+            let are_its_shares_replaced = lock.shares == present_shares && end.replaces_shares();
+            if is_present_lock || are_its_shares_replaced {
+                is_new |= held_reports.add_own_report(lock, end, &self.key, &self.node);
             }
         }
         is_new
     }
 
-    /// Verifies and adds reports from the board or from another node. Returns whether any is new. Reports about unknown locks are skipped.
+    /// Verifies and adds operators' reports that a lock was replaced. Skips reports about locks that this node does not know. Returns
+    /// whether at least one report was new.
     ///
     /// # Errors
     /// [`Refusal::Forged`] if a statement is no report, or lacks its operator's signature. No report is added then.
@@ -242,46 +297,48 @@ impl Ends {
         Ok(self.merge_reports(verified))
     }
 
-    /// Verifies the reports about known locks, and groups them by the lock's index in `self.locks`.
+    /// Verifies the reports, and groups them by the index of their lock in `self.locks`.
+    ///
+    /// Skips a report if its lock is unknown, if its change was abandoned, or if its epoch is impossibly late.
     fn verify_reports(&self, reports: &[Statement]) -> Result<BTreeMap<usize, Reports>, Refusal> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
-        for report in reports.iter().take(PASSED_REPORTS) {
+        for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
             let Some(lock_index) = self.locks.iter().position(|(lock, _)| lock.hash == report.lock) else {
                 continue;
             };
             let Body::Changed { id, last_epoch } = report.body else { return Err(Refusal::Forged) };
-            if self.void.contains(&id) || last_epoch > Some(LATEST_EPOCH) {
+            let is_epoch_impossible = last_epoch.is_some_and(|epoch| epoch > LATEST_EPOCH);
+            if self.void.contains(&id) || is_epoch_impossible {
                 continue;
             }
             let (lock, held_reports) = &self.locks[lock_index];
-            let report_key = (report.operator, last_epoch.is_some());
-            let is_known = held_reports.0.get(&report_key).is_some_and(|(_, known)| known == report);
+            let end = End { last_epoch, id };
+            let report_key = ReportKey { operator: report.operator, replaces_shares: end.replaces_shares() };
+            // A report that this node already holds was verified when it was added.
+            let is_known = held_reports.by_key.get(&report_key).is_some_and(|(_, known)| known == report);
             let signer = lock.nodes.get(usize::from(report.operator));
             let is_valid = is_known || signer.is_some_and(|node| report.is_signed_by(node));
             if !is_valid {
                 return Err(Refusal::Forged);
             }
-            offered
-                .entry(lock_index)
-                .or_default()
-                .0
-                .insert(report_key, (End { last_epoch, id }, report.clone()));
+            let reports_of_lock = offered.entry(lock_index).or_default();
+            reports_of_lock.by_key.insert(report_key, (end, report.clone()));
         }
         Ok(offered)
     }
 
-    /// Adds verified reports to those that this node holds. Returns whether any report was added or replaced.
+    /// Adds verified reports to the reports that this node holds. The key of `verified` is the lock's index in `self.locks`. Returns
+    /// whether a report was added or replaced.
     fn merge_reports(&mut self, verified: BTreeMap<usize, Reports>) -> bool {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A faulty operator may have given this node a different report than it gave the others. So offered reports replace the held
-            // reports if they prove more. A proof with a last epoch ranks above a proof without, which ranks above no proof.
-            let strength = |reports: &Reports| reports.end(lock).map(|end| end.last_epoch.is_some());
-            let proves_more = strength(&offered) > strength(held_reports);
-            for (report_key, report) in offered.0 {
-                if proves_more || !held_reports.0.contains_key(&report_key) {
-                    held_reports.0.insert(report_key, report);
+            // A faulty operator may have given this node a different report than it gave the others. So the offered reports replace the
+            // held reports if the offered reports prove more.
+            let proves_more = offered.proven(lock) > held_reports.proven(lock);
+            for (report_key, report) in offered.by_key {
+                if proves_more || !held_reports.by_key.contains_key(&report_key) {
+                    held_reports.by_key.insert(report_key, report);
                     is_new = true;
                 }
             }
@@ -290,7 +347,7 @@ impl Ends {
     }
 
     /// Stores a suggestion that removes operators, if its change is proven. Returns whether the suggestion is new.
-    pub fn take_removal(&mut self, statement: &Statement) -> bool {
+    pub fn add_removal(&mut self, statement: &Statement) -> bool {
         let Body::Suggestion(suggestion) = &statement.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
             return false;
@@ -299,14 +356,16 @@ impl Ends {
         if self.removals.contains_key(&id) {
             return false;
         }
-        let ended = self
+        // The change is proven if it has provably replaced one of this node's locks.
+        let replaced = self
             .locks
             .iter()
-            .find(|(lock, held_reports)| held_reports.end(lock).is_some_and(|end| end.id == id));
-        let author = ended.and_then(|(lock, _)| lock.nodes.get(usize::from(statement.operator)));
-        // A suggestion's ID does not cover its signature. Without this check, a peer could put megabytes in that field for this node to
-        // store.
-        if !author.is_some_and(|author| statement.is_signed_by(author)) {
+            .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
+        let Some((replaced_lock, _)) = replaced else { return false };
+        let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
+        // The proof covers the suggestion's content, but not its signature field. A peer could fill that field with megabytes, which
+        // this node would then store. So the signature is verified too.
+        if !statement.is_signed_by(author) {
             return false;
         }
         self.removals.insert(id, statement.clone());
@@ -319,8 +378,8 @@ impl Ends {
     /// As [`Ends::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Refusal> {
         let mut is_new = self.take(&evidence.reports)?;
-        for suggestion in evidence.removals.iter().take(ASKED_LOCKS) {
-            is_new |= self.take_removal(suggestion);
+        for suggestion in evidence.removals.iter().take(MAX_ASKED_LOCKS) {
+            is_new |= self.add_removal(suggestion);
         }
         Ok(is_new)
     }
@@ -333,63 +392,76 @@ impl Ends {
         Evidence { reports, removals }
     }
 
-    /// Returns the proofs that this node has for a peer's `unsettled` locks (its [questions](Ends::questions)). The node sends these proofs
-    /// unasked, because the peer may be unable to dial this node.
-    pub fn proofs_for(&self, unsettled: &[Root]) -> Option<Evidence> {
-        let is_proven = |hash: &Root| self.ended_locks().any(|lock| lock.hash == *hash);
-        let proven: Vec<Root> = unsettled.iter().take(ASKED_LOCKS).copied().filter(is_proven).collect();
+    /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
+    ///
+    /// A peer names these locks in its response to this node. This node then sends the proofs, because the peer may be unable to dial it.
+    pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
+        let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
+        let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
         if proven.is_empty() {
             return None;
         }
         Some(self.evidence(&proven))
     }
 
-    /// Returns the locks whose key shares have provably ended.
-    fn ended_locks(&self) -> impl Iterator<Item = &LockSummary> {
-        let has_ended = |(lock, held_reports): &&(LockSummary, Reports)| {
-            held_reports.end(lock).is_some_and(|end| end.last_epoch.is_some())
-        };
-        self.locks.iter().filter(has_ended).map(|(lock, _)| lock)
+    /// Returns the locks whose key shares were provably replaced.
+    fn locks_with_replaced_shares(&self) -> impl Iterator<Item = &LockSummary> {
+        let replaced =
+            self.locks.iter().filter(|(lock, reports)| reports.proven(lock) == Proven::SharesReplaced);
+        replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of removed operators: they are in a lock whose key shares have provably ended, but not in the present lock. These
-    /// nodes may not know yet that they were removed.
+    /// Returns the nodes of removed operators. Such a node is in a lock whose key shares were provably replaced, but is not in the present
+    /// lock. The node may not know yet that it was removed.
     pub fn removed_nodes(&self) -> BTreeSet<NodePublicKey> {
-        let present = &self.locks[0].0.nodes;
-        let nodes = self.ended_locks().flat_map(|lock| &lock.nodes);
-        nodes.filter(|node| !present.contains(node)).copied().collect()
+        let (present, _) = self.present();
+        let former_nodes = self.locks_with_replaced_shares().flat_map(|lock| &lock.nodes);
+        former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
     }
 
-    /// Returns the locks whose key shares are not proven to have ended, the latest first. Peers may know more about these locks.
+    /// Returns the locks for which this node has no proof that their key shares were replaced. Peers may have such a proof.
+    ///
+    /// The latest lock comes first, and the list is cut to the size of one request.
     pub fn unsettled(&self) -> Vec<Root> {
-        let open = self
-            .locks
-            .iter()
-            .filter(|(lock, held_reports)| held_reports.end(lock).is_none_or(|end| end.last_epoch.is_none()));
-        open.map(|(lock, _)| lock.hash).take(ASKED_LOCKS).collect()
+        let unproven =
+            self.locks.iter().filter(|(lock, reports)| reports.proven(lock) != Proven::SharesReplaced);
+        unproven.map(|(lock, _)| lock.hash).take(MAX_ASKED_LOCKS).collect()
     }
 
-    /// Returns the locks to ask peers about: the [unsettled](Ends::unsettled) locks, and the present lock while the node does not know
-    /// whether the change removed its operator. A faulty peer or release 0.4.0 may have sent the reports without their suggestion.
+    /// Returns the locks about which this node asks its peers.
+    ///
+    /// These are the locks whose key shares are not proven to be replaced. The present lock is added if the node may have been removed
+    /// without knowing it.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
-        let (present, held_reports) = &self.locks[0];
-        let has_reported =
-            present.position(&self.node).is_some_and(|me| held_reports.0.contains_key(&(me.0, true)));
-        let lacks_suggestion = self.end().is_some_and(|end| !self.removals.contains_key(&end.id));
-        if lacks_suggestion && !has_reported && !locks.contains(&present.hash) {
+        let (present, _) = self.present();
+        if self.may_be_removed_unknowingly() && !locks.contains(&present.hash) {
             locks.insert(0, present.hash);
         }
         locks
+    }
+
+    /// Whether a proven change has replaced the present lock, and this node cannot tell whether that change removed its operator.
+    fn may_be_removed_unknowingly(&self) -> bool {
+        let (present, present_reports) = self.present();
+        // A node that has reported the new key shares itself took part in the ceremony, and so knows the change.
+        let has_reported_new_shares = present.position(&self.node).is_some_and(|me| {
+            present_reports.by_key.contains_key(&ReportKey { operator: me.0, replaces_shares: true })
+        });
+        if has_reported_new_shares {
+            return false;
+        }
+        // Only the suggestion names the removed operators. A peer that is faulty or runs release 0.4.0 sends the reports without it.
+        self.end().is_some_and(|end| !self.removals.contains_key(&end.id))
     }
 
     /// Returns the operators' reports about the `asked` locks, as many as fit in one message.
     pub fn reports(&self, asked: &[Root]) -> Vec<Statement> {
         let known = asked
             .iter()
-            .take(ASKED_LOCKS)
+            .take(MAX_ASKED_LOCKS)
             .filter_map(|hash| self.locks.iter().find(|(lock, _)| lock.hash == *hash));
-        known.flat_map(|(_, held_reports)| held_reports.statements()).take(PASSED_REPORTS).collect()
+        known.flat_map(|(_, held_reports)| held_reports.statements()).take(MAX_REPORTS_PER_MESSAGE).collect()
     }
 
     /// Returns the other nodes of the present lock, followed by those of former locks, without duplicates.

@@ -45,7 +45,8 @@ pub struct Entry {
     pub(crate) has_consent: bool,
     /// Whether this node has carried out the change.
     pub(crate) is_finished: bool,
-    /// Whether this node's operator has confirmed that the cluster abandoned the change. This overrides the other operators' reports.
+    /// Whether this node's operator has confirmed that the cluster abandoned the change. The change then counts as failed, even if other
+    /// operators report that they have its new lock.
     pub(crate) is_void: bool,
 }
 
@@ -65,7 +66,7 @@ impl Entry {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
 
-    /// Returns the operators that have declined or failed.
+    /// Returns the operators that will not carry out the change: those that have declined, and those whose node has failed at it.
     pub fn against(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
@@ -102,13 +103,15 @@ impl Entry {
 
     /// Returns the suggestion's state at `now`, in Unix seconds.
     pub fn state(&self, now: u64) -> State {
-        let can_pass_without = |excluded: BTreeSet<PeerIndex>| {
-            self.needed.operators.difference(&excluded).count() >= self.needed.count
+        // Whether too few operators remain to approve the change, if these operators drop out.
+        let is_blocked_by = |dropouts: BTreeSet<PeerIndex>| {
+            self.needed.operators.difference(&dropouts).count() < self.needed.count
         };
         if self.is_void {
             return State::Failed;
         }
-        // The author of exit files releases its own signatures only after it has collected the files, so that marks the change as done.
+        // The author of exit files releases its own signatures last, after writing the files. The author's release therefore shows that the
+        // change is done.
         let has_collected_files =
             self.content().recipient().is_some() && self.has(Kind::Signatures, self.author);
         // A change that was carried out stays done, even if an operator declines it later.
@@ -118,10 +121,10 @@ impl Entry {
         if self.said(Kind::Decline).contains(&self.author) {
             return State::Withdrawn;
         }
-        if !can_pass_without(self.said(Kind::Decline)) {
+        if is_blocked_by(self.said(Kind::Decline)) {
             return State::Declined;
         }
-        if !can_pass_without(self.against()) {
+        if is_blocked_by(self.against()) {
             return State::Failed;
         }
         if now >= self.suggestion.expires {

@@ -65,31 +65,20 @@ impl Question {
         false
     }
 
-    /// Returns the board's statements that the asking node lacks, in an order that its board accepts, up to the size of one answer.
-    ///
-    /// Suggestions with more approvals come first. An author's new suggestions are left out if the asking node has reached its limit for
-    /// that author. So an author who floods the nodes with suggestions cannot crowd out those of other authors.
+    /// Returns the board's statements that the asking node lacks, up to the size of one answer. The statements are in an order that the
+    /// asking node's board accepts.
     pub fn answer<'a>(&self, board: &'a Board) -> Vec<&'a Statement> {
         if self.lock != board.lock().lock_hash {
             return Vec::new();
         }
-        let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
-        for author in self
-            .has
-            .values()
-            .filter_map(|operators_by_kind| operators_by_kind.get(&Kind::Suggestion)?.first())
-        {
-            *suggestions_by_author.entry(*author).or_default() += 1;
-        }
         let mut entries = board.entries();
-        entries.retain(|entry| self.knows_exit_files || entry.content().recipient().is_none());
-        entries.retain(|entry| self.knows_builders || !matches!(entry.content(), Content::Builders(_)));
-        entries.retain(|entry| {
-            self.has.contains_key(&entry.id)
-                || suggestions_by_author.get(&entry.author.0).is_none_or(|count| *count < PER_AUTHOR)
+        entries.retain(|entry| self.understands(entry) && self.has_room_for(entry));
+        // First come the suggestions that the asking node already has. Within each group, more approvals come first. So an author who
+        // floods the nodes with suggestions cannot crowd out the suggestions of other authors.
+        entries.sort_by_key(|entry| {
+            let is_new_to_asker = !self.has.contains_key(&entry.id);
+            (is_new_to_asker, std::cmp::Reverse(entry.approved().len()))
         });
-        // Suggestions that the asking node already has come first, then those with the most approvals.
-        entries.sort_by_key(|entry| (!self.has.contains_key(&entry.id), usize::MAX - entry.approved().len()));
         let mut answer = Vec::new();
         let mut bytes = 0;
         for entry in entries {
@@ -97,7 +86,7 @@ impl Question {
                 if self.has(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // The last statement may cross the byte limit, so an answer stays below twice that limit.
+                // An answer ends once it has the size of the largest allowed statement. So an answer stays below twice that size.
                 if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
                     return answer;
                 }
@@ -108,6 +97,28 @@ impl Question {
         answer
     }
 
+    /// Whether the asking node's release understands this kind of suggestion.
+    fn understands(&self, entry: &Entry) -> bool {
+        match entry.content() {
+            Content::ExitFiles { .. } => self.knows_exit_files,
+            Content::Builders(_) => self.knows_builders,
+            _ => true,
+        }
+    }
+
+    /// Whether the asking node already has this suggestion, or is still below its limit of suggestions from the same author.
+    fn has_room_for(&self, entry: &Entry) -> bool {
+        if self.has.contains_key(&entry.id) {
+            return true;
+        }
+        let authors = self
+            .has
+            .values()
+            .filter_map(|operators_by_kind| operators_by_kind.get(&Kind::Suggestion)?.first());
+        authors.filter(|author| **author == entry.author.0).count() < PER_AUTHOR
+    }
+
+    /// Whether the asking node has this operator's statement of this kind about the suggestion `id`.
     fn has(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)

@@ -1,4 +1,5 @@
-//! Who has got signatures of exits. Such a signature is valid for ever, also after its key share has ended, so the record only grows.
+//! Records who has received signatures of exits. Such a signature stays valid even after the key shares are replaced, so no entry is ever
+//! removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +10,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Entry, Kind};
 
-/// Who has signatures of exits.
+/// A party that holds signatures of exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holder {
-    /// The operator whose node has this key has complete exits, as files. Unlike a position, the key outlasts changes.
+    /// An operator who has complete exits as files. The operator is identified by its node's key, because its position can change.
     Operator(NodePublicKey),
     /// `phalanx exit sign` has written partial exits into files.
     File,
-    /// The other nodes have got partial exits.
+    /// The cluster's other nodes. This node has sent them its partial signatures of exits.
     Cluster,
 }
 
@@ -50,7 +51,7 @@ impl From<ExitRecord> for Vec<Holding> {
 }
 
 impl ExitRecord {
-    /// The record that this holder has these exits.
+    /// Creates a record with one holder, who has signatures of these exits.
     pub fn of(holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) -> ExitRecord {
         if exits.is_empty() {
             return ExitRecord::default();
@@ -59,7 +60,7 @@ impl ExitRecord {
         ExitRecord([(holder, validators)].into())
     }
 
-    /// Adds another record. Returns whether that had anything new.
+    /// Adds the entries of `other` to this record. Returns whether this record has grown.
     pub fn merge(&mut self, other: &ExitRecord) -> bool {
         let mut has_grown = false;
         for (holder, validators) in &other.0 {
@@ -71,7 +72,7 @@ impl ExitRecord {
         has_grown
     }
 
-    /// Who has a signature of this validator's exit.
+    /// Returns everyone who holds a signature of this validator's exit.
     pub fn holders_of(&self, key: &GroupKey) -> Vec<Holder> {
         let holdings = self.0.iter().filter(|(_, validators)| validators.contains_key(key));
         holdings.map(|(holder, _)| *holder).collect()
@@ -82,44 +83,55 @@ impl ExitRecord {
         self.0.get(&holder).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
-    /// The validators with this index.
+    /// Returns the keys that are recorded with this validator index. There is normally one such key, but the record does not enforce that.
     pub fn keys_with(&self, index: ValidatorIndex) -> BTreeSet<GroupKey> {
-        let all = self.0.values().flatten();
-        all.filter(|(_, known)| **known == index).map(|(key, _)| *key).collect()
+        let recorded = self.0.values().flatten();
+        recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// A sentence for each holder of exits of these validators. All former operators share one, so the lock limits their number.
-    pub fn in_words(&self, lock: &Lock, is_meant: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        let mut by_words: BTreeMap<(String, &str), BTreeSet<GroupKey>> = BTreeMap::new();
+    /// Returns one sentence per holder, which says of how many validators the holder has exits. Only validators that `is_selected` accepts
+    /// are counted.
+    ///
+    /// All former operators are merged into one sentence. So the number of sentences does not grow with each change of operators.
+    pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
+        // The key is the text before and after the number of validators. Holders with the same text share a sentence.
+        let mut validators_by_text: BTreeMap<(String, &str), BTreeSet<GroupKey>> = BTreeMap::new();
         for (holder, validators) in &self.0 {
-            let meant: Vec<GroupKey> = validators.keys().copied().filter(&is_meant).collect();
-            if !meant.is_empty() {
-                by_words.entry(holder.words_around_validators(lock)).or_default().extend(meant);
+            let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
+            if !selected.is_empty() {
+                validators_by_text.entry(holder.words_around_validators(lock)).or_default().extend(selected);
             }
         }
-        let sentence = |((before, after), keys): ((String, &str), BTreeSet<GroupKey>)| {
-            format!("{before} {}{after}", count(keys.len(), "validator"))
-        };
-        by_words.into_iter().map(sentence).collect()
+        let mut sentences = Vec::new();
+        for ((before, after), keys) in validators_by_text {
+            sentences.push(format!("{before} {}{after}", count(keys.len(), "validator")));
+        }
+        sentences
     }
 }
 
 impl Holder {
-    /// Who has signatures because of this suggestion, as far as the operator `me` has to remember it.
-    pub fn after(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
+    /// Returns who has received signatures of exits through this suggestion. Returns `None` if the operator `me` has nothing to record yet.
+    pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
-        if entry.content().is_exit() && signers.contains(&me) {
+        let have_i_signed = signers.contains(&me);
+        if entry.content().publishes_exits() && have_i_signed {
             return Some(Holder::Cluster);
         }
-        entry.content().recipient()?;
-        // The author releases its own signatures only when it has written the files. Until then the files count as lacking.
-        if entry.author == me && !signers.contains(&me) {
+        let makes_exit_files = entry.content().recipient().is_some();
+        if !makes_exit_files {
             return None;
         }
-        // The author adds its own signatures in private. So an operator who has not approved learns of the files too.
-        let of_others = signers.iter().filter(|signer| **signer != entry.author).count();
-        let can_complete = of_others + 1 >= entry.needed.count;
-        if !can_complete && !signers.contains(&me) {
+        // The author releases its own signatures after writing the files. Before that, the author knows that it has no files.
+        if entry.author == me && !have_i_signed {
+            return None;
+        }
+        // The author can add its own signatures without telling anyone. So the files may exist once only the author's signatures are
+        // missing. Every operator records that, even an operator who has not signed.
+        let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
+        let can_author_complete = other_signers + 1 >= entry.needed.count;
+        let must_record = can_author_complete || have_i_signed;
+        if !must_record {
             return None;
         }
         let operators = lock.operators().ok()?;
@@ -139,6 +151,7 @@ impl Holder {
         }
     }
 
+    /// Returns the texts that stand before and after the number of validators in the sentence about this holder.
     fn words_around_validators(self, lock: &Lock) -> (String, &'static str) {
         match self {
             Holder::Operator(_) => (

@@ -9,12 +9,13 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two notes that would each forbid this exit. Signing or approving the exit again deletes them.
+/// Returns the two records that can forbid this exit: that the operator dropped the exit for this epoch, and that the operator dropped the
+/// validator's exits for every epoch. Signing or approving the exit again deletes both records.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }
 
-/// Whether the operator has dropped this exit. `has_note` tells whether the node has stored a given note.
+/// Whether the operator has dropped this exit. The node stores a [`Dropped`] note for each drop, and `has_note` looks such a note up.
 pub fn is_dropped(key: GroupKey, epoch: Epoch, has_note: impl Fn(&Dropped) -> bool) -> bool {
     notes_against(key, epoch).iter().any(has_note)
 }

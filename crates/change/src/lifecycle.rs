@@ -1,8 +1,13 @@
-//! The lifecycle of a running node: the expiry of its key shares, the switch to its next lock, the checks after a restore, parcels, former
-//! key shares and the brake's files (docs/protocol/changes.md, docs/protocol/recovery.md).
+//! Decides what a running node does about its locks and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
+//!
+//! - It makes replaced key shares expire, and switches to the next lock.
+//! - It checks whether restored key shares are still valid.
+//! - It keeps the *parcels* up to date, which are encrypted copies of key shares that the peers store.
+//! - It deletes former key shares.
+//! - It stores the state of the *brake*, which halts signing after a slashing.
 //!
 //! ```text
-//!   Facts: the disk, the peers' words, the time ──► Life::step ──► actions, and findings for the operator
+//!   Facts: the disk, the peers' reports, the time ──► Lifecycle::step ──► actions, and findings for the operator
 //! ```
 //!
 //! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
@@ -24,10 +29,10 @@ pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
 use crate::node_state::Phase;
 use crate::parcel::recipients_hash;
-use crate::switch::{self, PASSED_TURNS};
+use crate::switch::{self, MAX_POSTPONEMENTS};
 
 /// How long peers must have reported other key shares before the node tells its operator, in milliseconds.
-const REPLACED_MS: i64 = 5_000;
+const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
 
 /// For how many epochs an operator's attestation counts as evidence that its key shares work.
 const ATTESTED_EPOCHS: u64 = 2;
@@ -39,19 +44,23 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The last epochs that were passed to the ledger: the epoch that peers' reports prove, and the epoch from a recovered lock.
-    expired: [Option<Epoch>; 2],
+    /// The shares' last epoch according to the operators' reports, as the ledger was told at the previous step.
+    sent_proven_expiry: Option<Epoch>,
+    /// The shares' last epoch according to a recovered next lock, as the ledger was told at the previous step.
+    sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
-    found_in: Option<Epoch>,
+    next_lock_found_in: Option<Epoch>,
+    /// When the node restarts to switch to a lock with more validators.
     turn: Option<Turn>,
+    /// When the node restarts to enter or leave its sandbox.
     restart: Option<Turn>,
     /// The slot since which each peer's lock has differed from this node's. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
     passed_brake: StoredBrake,
-    /// Whether the engine has been told that peers contradict the key shares.
-    is_stopped: bool,
-    /// The peers whose attestations the engine has been told not to count for the wait after a restore.
+    /// Whether this lifecycle has told the engine to stop signing attestations and blocks.
+    is_engine_stopped: bool,
+    /// The set that was last sent to the engine with [`Action::PassDoubtedPeers`].
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -59,27 +68,30 @@ pub struct Lifecycle {
 #[derive(Clone, Copy, Debug)]
 struct Turn {
     slot: Slot,
-    /// How many turns the node has let pass.
-    passed: usize,
+    /// How many times the node has postponed this restart.
+    postponements: usize,
+    /// Whether the node has asked its peers in this slot if they can sign.
     has_asked: bool,
 }
 
 impl Lifecycle {
-    /// `is_restored` tells whether the process starts from a restored backup.
+    /// Creates the state of a process that has just started with the lock `present`. `is_restored` tells whether the process starts from a
+    /// restored backup.
     pub fn new(me: PeerIndex, present: OwnLock, spec: Spec, is_restored: bool) -> Lifecycle {
         Lifecycle {
             me,
             present,
             spec,
             is_restored,
-            expired: [None; 2],
-            found_in: None,
+            sent_proven_expiry: None,
+            sent_recovered_expiry: None,
+            next_lock_found_in: None,
             turn: None,
             restart: None,
             differing: BTreeMap::new(),
             replaced_since: None,
             passed_brake: StoredBrake::default(),
-            is_stopped: false,
+            is_engine_stopped: false,
             doubted: BTreeSet::new(),
         }
     }
@@ -87,7 +99,7 @@ impl Lifecycle {
     /// Returns the actions that are due, and the findings for the operator. Actions that restrict signing come first.
     pub fn step(&mut self, facts: &Facts<'_>) -> Step {
         let mut step = Step::default();
-        self.expire_ended_shares(facts, &mut step);
+        self.expire_replaced_shares(facts, &mut step);
         self.sync_brake(facts, &mut step);
         self.compare_locks(facts, &mut step);
         self.judge_shares(facts, &mut step);
@@ -95,7 +107,7 @@ impl Lifecycle {
         self.judge_restored_shares(facts, &mut step);
         self.note_replacement(facts, &mut step);
         self.maintain_parcels(facts, &mut step);
-        self.forget_secret(facts, &mut step);
+        self.forget_secret_when_restored(facts, &mut step);
         self.delete_former_shares_when_safe(facts, &mut step);
         match (&facts.disk.next, step.findings.shares.clone()) {
             (_, SharesState::Removed(last)) => self.leave_after(last, facts, &mut step),
@@ -109,36 +121,44 @@ impl Lifecycle {
         self.spec.epoch_of(self.spec.slot_at_ns(facts.now.0))
     }
 
-    /// Tells the ledger to refuse every epoch after the end of the key shares. Otherwise old and new shares could both sign in one epoch.
-    fn expire_ended_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let proved_end = facts.ends.last_epoch();
-        // A ledger from a backup that predates the ceremony has no last epoch. So the last epoch of a recovered lock is passed on too.
-        let mut recovered_end = None;
+    /// Tells the ledger to refuse everything after the last epoch of the key shares. Otherwise old and new shares could both sign in one
+    /// epoch. The last epoch has two sources, and each new value is sent once.
+    fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
+        let proven_expiry = facts.ends.last_epoch();
+        if let Some(last_epoch) = proven_expiry
+            && proven_expiry != self.sent_proven_expiry
+        {
+            step.actions.push(Action::Keys(KeyAction::Expire(last_epoch)));
+        }
+        self.sent_proven_expiry = proven_expiry;
+
+        // A ledger from a backup that predates the ceremony has no last epoch. The recovered next lock supplies that epoch.
+        let mut recovered_expiry = None;
         if let Some(next) = &facts.disk.next
             && facts.disk.node_state.phase == Phase::RecoveredLock
         {
-            recovered_end = next.last_epoch;
+            recovered_expiry = next.last_epoch;
         }
-        let ends = [proved_end, recovered_end];
-        for (end, passed_before) in ends.into_iter().zip(self.expired) {
-            if let Some(last_epoch) = end
-                && end != passed_before
-            {
-                step.actions.push(Action::Keys(KeyAction::Expire(last_epoch)));
-            }
+        if let Some(last_epoch) = recovered_expiry
+            && recovered_expiry != self.sent_recovered_expiry
+        {
+            step.actions.push(Action::Keys(KeyAction::Expire(last_epoch)));
         }
-        self.expired = ends;
+        self.sent_recovered_expiry = recovered_expiry;
     }
 
-    /// Stores the validators that the engine has seen slashed, so that a restart does not release the brake.
+    /// Keeps the engine and the disk in agreement about the brake, which halts signing after a slashing.
+    ///
+    /// Slashed validators go from the engine to the disk, so that a restart does not release the brake. Changes on the disk go back to the
+    /// engine.
     fn sync_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
         let are_all_stored = stored.is_some_and(|stored| facts.slashed.is_subset(&stored.slashed));
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Every change of the brake's files goes to the engine, even if the engine caused it. A recording of the engine's inputs that began
-        // after the slashing would otherwise lack the brake.
+        // The engine is told even of a change that it caused itself. The engine's inputs are recorded for replay, and a recording that
+        // began after the slashing learns of the brake only from this input.
         if let Some(stored) = stored
             && *stored != self.passed_brake
         {
@@ -149,11 +169,11 @@ impl Lifecycle {
 
     /// Classifies the lock that a peer runs, relative to this node's lock.
     fn classify_peer_lock(&self, operator: &Operator, facts: &Facts<'_>) -> PeerLock {
-        // After `phalanx edit`, an operator may run its old node beside its new node. If the old node has promised a last epoch that this
-        // node lacks, the shares of the operator's new node count as that operator's shares.
-        let lacks_promise = operator.has_promised && facts.disk.promised.is_none();
-        let second_shares = if lacks_promise { operator.second_shares } else { None };
-        if let Some(announced) = operator.other_shares.or(second_shares) {
+        // After `phalanx edit`, an operator may run a second node with new key shares beside its old node. That second node is news
+        // only if the operator's old shares have a last epoch, and this node's shares have none.
+        let has_missed_change = operator.has_promised && facts.disk.promised.is_none();
+        let shares_of_second_node = if has_missed_change { operator.second_shares } else { None };
+        if let Some(announced) = operator.other_shares.or(shares_of_second_node) {
             if facts.ends.are_former_shares(announced) {
                 return PeerLock::FormerShares;
             }
@@ -174,8 +194,8 @@ impl Lifecycle {
         let now = self.spec.slot_at_ns(facts.now.0);
         let me = self.me;
         for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != me) {
-            let lock = self.classify_peer_lock(operator, facts);
-            match lock {
+            let peer_lock = self.classify_peer_lock(operator, facts);
+            match peer_lock {
                 PeerLock::Unknown => {}
                 PeerLock::Same => _ = self.differing.remove(&peer),
                 PeerLock::Other | PeerLock::FormerShares | PeerLock::OtherShares => {
@@ -184,27 +204,22 @@ impl Lifecycle {
             }
             let next_hash = facts.disk.next.as_ref().map(|next| next.lock.summary.hash);
             let comparison = Comparison {
-                lock,
-                slots: self.differing.get(&peer).map_or(0, |since| now.0.saturating_sub(since.0)),
-                follows_peer: next_hash.is_some() && operator.lock == next_hash,
-                peer_follows: operator.next_lock.map(|hash| hash == self.present.summary.hash),
+                lock: peer_lock,
+                differing_slots: self.differing.get(&peer).map_or(0, |since| now.0.saturating_sub(since.0)),
+                is_our_next_lock: next_hash.is_some() && operator.lock == next_hash,
+                peer_will_switch_to_ours: operator.next_lock.map(|hash| hash == self.present.summary.hash),
             };
             let is_trouble = comparison.is_trouble(facts.operators.len(), self.spec.slots_per_epoch);
             if is_trouble {
                 step.findings.other_locks.extend([peer]);
             }
-            step.findings.locks.insert(peer, lock);
+            step.findings.locks.insert(peer, peer_lock);
         }
     }
 
     /// Determines the state of the key shares, and stops the engine from signing while more than f peers announce unknown shares.
     fn judge_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let handover = match (&facts.disk.next, facts.disk.node_state.phase) {
-            (Some(next), _) => next.last_epoch,
-            (None, Phase::Settled | Phase::InCeremony) => None,
-            // The markers show that the node has new key shares, but their lock cannot be read. The last epoch has to come from elsewhere.
-            (None, _) => facts.ends.last_epoch().or(facts.disk.promised),
-        };
+        let handover = handover_epoch(facts);
         step.findings.shares = SharesState::judge(&SharesFacts {
             phase: facts.disk.node_state.phase,
             promised: facts.disk.promised,
@@ -213,26 +228,32 @@ impl Lifecycle {
             ends: facts.ends,
             peers: &step.findings.locks,
         });
-        // A proof of the shares' end can arrive before the ledger has stored the last epoch. The engine stays stopped until the ledger has
-        // it, so that expired shares cannot sign in between.
-        let awaits_ledger = facts.ends.last_epoch().is_some() && facts.disk.promised.is_none();
-        let must_stop = step.findings.shares.stops_signing() || (self.is_stopped && awaits_ledger);
-        if must_stop != self.is_stopped {
-            self.is_stopped = must_stop;
+        // The proof of the shares' last epoch ends the state `Contradicted`, but the ledger stores that epoch a little later. A stopped
+        // engine stays stopped until then, so that expired shares cannot sign in between.
+        let has_ledger_stored_last_epoch = facts.disk.promised.is_some();
+        let awaits_ledger = facts.ends.last_epoch().is_some() && !has_ledger_stored_last_epoch;
+        let must_stop = step.findings.shares.stops_signing() || (self.is_engine_stopped && awaits_ledger);
+        // The engine is told both when it must stop and when it may sign again.
+        if must_stop != self.is_engine_stopped {
+            self.is_engine_stopped = must_stop;
             step.actions.push(Action::PassContradiction(must_stop));
         }
     }
 
-    /// Tells the engine of a restored node which peers' attestations must not end its wait.
+    /// Tells the engine of a restored node which peers' attestations are no evidence that the restored key shares are valid.
     ///
-    /// A ledger from before a ceremony lacks the promise to stop signing. Peers that have made the promise still attest until the last
-    /// epoch, so their attestations do not show that the shares stay valid. Peers that have not reported yet are excluded too.
+    /// A restored node signs once it sees its peers attest with the same shares. But a ceremony after the backup may have given these
+    /// shares a last epoch, which the restored ledger lacks. Peers that know this epoch still attest until it is over.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         if self.is_restored && facts.disk.promised.is_none() {
             let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
-            let may_know_end = peers.filter(|(_, operator)| operator.has_promised || operator.lock.is_none());
-            doubted.extend(may_know_end.map(|(peer, _)| *peer));
+            let may_know_last_epoch = |operator: &Operator| {
+                let has_not_reported = operator.lock.is_none();
+                operator.has_promised || has_not_reported
+            };
+            doubted
+                .extend(peers.filter(|(_, operator)| may_know_last_epoch(operator)).map(|(peer, _)| *peer));
         }
         if doubted != self.doubted {
             self.doubted = doubted.clone();
@@ -245,15 +266,20 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        let promising = facts.operators.iter().filter(|(_, operator)| operator.has_promised);
-        let promising = promising.map(|(peer, _)| *peer).collect();
-        let shares =
-            RestoredShares::judge(&step.findings.locks, &promising, facts.disk.confirmed_at, facts.unix_s);
-        step.doubts_shares = shares != RestoredShares::Confirmed;
-        step.findings.restored = Some(shares);
+        // The ledgers of these operators have stored a last epoch for their key shares.
+        let expiring = facts.operators.iter().filter(|(_, operator)| operator.has_promised);
+        let peers_with_last_epoch = expiring.map(|(peer, _)| *peer).collect();
+        let verdict = RestoredShares::judge(
+            &step.findings.locks,
+            &peers_with_last_epoch,
+            facts.disk.confirmed_at,
+            facts.unix_s,
+        );
+        step.doubts_shares = verdict != RestoredShares::Confirmed;
+        step.findings.restored = Some(verdict);
     }
 
-    /// Reports the key shares as replaced once peers have contradicted them for `REPLACED_MS`.
+    /// Reports the key shares as replaced once peers have contradicted them for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let is_replaced = step.findings.shares.stops_signing()
             || matches!(step.findings.restored, Some(RestoredShares::Replaced(_)));
@@ -262,18 +288,18 @@ impl Lifecycle {
             return;
         }
         let since = self.replaced_since.get_or_insert(facts.now);
-        step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACED_MS);
+        step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
     /// Deletes outdated parcels, and requests a new parcel for each lock whose parcel is missing or has outdated recovery keys.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        let Disk { node_state, next, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
-        let next = next.as_ref().map(|next| &next.lock);
-        // The node has a next lock but cannot read it. The peers' parcels for that lock would look outdated, so nothing is deleted.
-        if next.is_none() && !matches!(node_state.phase, Phase::Settled | Phase::InCeremony) {
+        // Without the next lock, the peers' parcels for that lock would look outdated and be deleted.
+        if is_next_lock_unreadable(facts.disk) {
             return;
         }
-        let next_summary = next.map(|next| &next.summary);
+        let Disk { node_state, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
+        let next_lock = facts.disk.next.as_ref().map(|next| &next.lock);
+        let next_summary = next_lock.map(|lock| &lock.summary);
         let are_all_kept =
             parcels.iter().all(|label| label.is_kept(parcels, &self.present.summary, next_summary));
         if !are_all_kept {
@@ -283,12 +309,13 @@ impl Lifecycle {
         if node_state.phase == Phase::RecoveredLock {
             return;
         }
-        let locks_to_seal = next.into_iter().chain([&self.present]);
+        let locks_to_seal = next_lock.into_iter().chain([&self.present]);
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         for hash in locks_to_seal.map(|own| own.summary.hash) {
             let sealed =
                 parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == hash);
-            let recipients = recovery_keys.recipients(hash, sealed.is_some() || *has_parcel_at_peer);
+            let has_earlier_parcel = sealed.is_some() || *has_parcel_at_peer;
+            let recipients = recovery_keys.recipients(hash, has_earlier_parcel);
             if recipients.is_empty() {
                 continue;
             }
@@ -303,35 +330,40 @@ impl Lifecycle {
     }
 
     /// Deletes a restored node's recovery secret once the restore is complete and a threshold of nodes run this node's lock.
-    fn forget_secret(&self, facts: &Facts<'_>, step: &mut Step) {
+    fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
+        // This node runs the lock too.
+        let nodes_with_same_lock = peers_with_same_lock + 1;
         let Disk { node_state, has_secret, .. } = facts.disk;
-        let is_settled =
-            node_state.phase == Phase::Settled && !node_state.is_restored() && facts.ends.end().is_none();
-        if *has_secret && is_settled && peers_with_same_lock + 1 >= self.present.threshold {
+        let is_lock_current = node_state.phase == Phase::Settled && facts.ends.end().is_none();
+        let is_restore_complete = is_lock_current && !node_state.is_restored();
+        if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
             step.actions.push(Action::Keys(KeyAction::ForgetSecret));
         }
     }
 
     /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
     fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
-        // Former shares of unknown age are never deleted.
-        let last_epochs: Option<BTreeSet<Epoch>> = facts.disk.former.iter().copied().collect();
-        let Some(last_epochs) = last_epochs else { return };
-        let Some(&last) = last_epochs.last() else { return };
+        let former_last_epochs = &facts.disk.former;
+        // If the age of any former shares is unknown, nothing is deleted.
+        if former_last_epochs.contains(&None) {
+            return;
+        }
+        let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
         let now = self.epoch(facts);
         let holder = |(&peer, operator): (&PeerIndex, &Operator)| {
-            let has_attested =
+            let has_recent_attestation =
                 operator.attested_in.is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= now.0);
             let is_me = peer == self.me;
             let lock = if is_me { PeerLock::Same } else { self.classify_peer_lock(operator, facts) };
             let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
             // A cluster without active validators has no attestations that could show the new shares at work.
-            let has_attested = if facts.is_idle { None } else { Some(has_attested) };
+            let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
             (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
-        let retention = Retention::judge(&facts.operators.iter().map(holder).collect(), last, now);
+        let holders = facts.operators.iter().map(holder).collect();
+        let retention = Retention::judge(&holders, latest_last_epoch, now);
         if retention == Retention::Delete {
             step.actions.push(Action::Keys(KeyAction::DeleteFormer));
         }
@@ -343,71 +375,93 @@ impl Lifecycle {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
         }
-        let is_due = match next.last_epoch {
-            Some(last) => self.prepare_handover(next, last, facts, step),
-            // A recovered lock that only adds validators needs no turn to restart, because the peers switched to it long ago.
-            None if facts.disk.node_state.phase == Phase::RecoveredLock && facts.disk.is_ceremony_over => {
-                true
-            }
-            None => self.schedule_added_validators(next, facts, step),
+        let is_recovered = facts.disk.node_state.phase == Phase::RecoveredLock;
+        let is_due = if let Some(last_epoch) = next.last_epoch {
+            self.prepare_handover(next, last_epoch, facts, step);
+            self.wait_for_last_duties(last_epoch, facts, step)
+        } else if is_recovered && facts.disk.is_ceremony_over {
+            // The lock only adds validators, and the peers switched to it long ago. So this node's restart cannot coincide with theirs.
+            true
+        } else {
+            self.schedule_added_validators(next, facts, step)
         };
         if is_due && next.is_verified {
             step.actions.push(Action::Keys(KeyAction::Switch));
         }
     }
 
-    /// Prepares the handover to new key shares, which sign the pending exits again. Returns whether the duties of the old shares' last slot
-    /// are done, so that the node can switch.
-    fn prepare_handover(&self, next: &Next, last: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
-        step.findings.waiting = Some(Waiting::Handover(last));
+    /// Prepares the switch to new key shares, which take over after `last_epoch`. The new shares sign the pending exits again, unless the
+    /// threshold falls.
+    fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
+        step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits = &facts.disk.uncarried_exits;
+        if exits.is_empty() {
+            return;
+        }
         if !switch::carries_exits(self.present.threshold, next.lock.threshold) {
-            step.findings.loses_exits = !exits.is_empty();
-        } else if next.is_verified && !exits.is_empty() && self.epoch(facts) <= last {
+            step.findings.loses_exits = true;
+            return;
+        }
+        let is_before_switch = self.epoch(facts) <= last_epoch;
+        if next.is_verified && is_before_switch {
             step.actions.push(Action::Keys(KeyAction::CarryExits(exits.clone())));
         }
-        let last_slot = Slot(self.first_slot_after(last).0.saturating_sub(1));
+    }
+
+    /// Returns whether the duties of the last slot of `last_epoch` are done. If they are not, schedules a step for that moment.
+    fn wait_for_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
+        let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         has_come_or_schedule(self.spec.quiet_moment_ns(last_slot), facts, step)
     }
 
-    /// Schedules the switch to a lock that only adds validators. Returns whether this node's turn to switch has come.
+    /// Schedules the switch to a lock that only adds validators. The switch is a restart, so the nodes take turns. Returns whether this
+    /// node's turn has come.
     fn schedule_added_validators(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) -> bool {
         let epoch = self.epoch(facts);
-        let own = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
-        let found_in = *self.found_in.get_or_insert(epoch);
-        let has_stayed = switch::has_stayed_enough(found_in, epoch);
-        if !facts.disk.is_ceremony_over && !has_stayed && self.turn.is_none() {
+        let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
+        let found_in = *self.next_lock_found_in.get_or_insert(epoch);
+        // The node delays its switch while peers still need it for the ceremony, but only for a limited time.
+        let may_schedule = facts.disk.is_ceremony_over
+            || switch::has_waited_for_ceremony(found_in, epoch)
+            || self.turn.is_some();
+        if !may_schedule {
             return false;
         }
-        let mut turn = self.turn.unwrap_or(Turn { slot: own, passed: 0, has_asked: false });
-        let is_due = next.is_verified && self.advance_turn(&mut turn, own, facts, step);
+        let mut turn = self.turn.unwrap_or(Turn { slot: next_own_slot, postponements: 0, has_asked: false });
+        let is_due = next.is_verified && self.wait_for_turn(&mut turn, next_own_slot, facts, step);
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
     }
 
-    /// Restarts the node in its turn, if a restart would change whether the process is confined.
+    /// Restarts the node if it has to enter or leave its sandbox. Each node has its own slots for a restart, so that the others keep
+    /// signing.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let nodes = facts.operators.len();
-        let now = self.spec.slot_at_ns(facts.now.0);
-        let own = switch::own_slot(self.me, nodes, now);
-        // If the threshold needs every node, waiting for a moment when the cluster can spare this node is pointless.
-        let passed = if nodes as u64 > self.present.threshold { 0 } else { PASSED_TURNS };
         if !facts.disk.needs_restart {
             self.restart = None;
             return;
         }
-        let mut turn = self.restart.unwrap_or(Turn { slot: own, passed, has_asked: false });
-        if self.advance_turn(&mut turn, own, facts, step) {
+        let nodes = facts.operators.len();
+        let now = self.spec.slot_at_ns(facts.now.0);
+        let next_own_slot = switch::own_slot(self.me, nodes, now);
+        let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
+        let needs_every_node = nodes as u64 <= self.present.threshold;
+        if needs_every_node {
+            // The cluster can never spare this node, so postponing is pointless. All postponements count as used up.
+            first_turn.postponements = MAX_POSTPONEMENTS;
+        }
+        let mut turn = self.restart.unwrap_or(first_turn);
+        if self.wait_for_turn(&mut turn, next_own_slot, facts, step) {
             step.actions.push(Action::Restart);
         }
         step.findings.waiting = Some(Waiting::Restart(turn.slot));
         self.restart = Some(turn);
     }
 
-    /// Returns whether the node may restart now, at the quiet moment of its turn's slot. If too few other nodes can sign, the turn moves to
-    /// the slot `later`, at most `PASSED_TURNS` times.
-    fn advance_turn(&self, turn: &mut Turn, later: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
+    /// Returns true if the node may restart now, because the duties of the slot `turn.slot` are done. Until then, schedules the next step.
+    ///
+    /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
+    fn wait_for_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
         if !has_come_or_schedule(self.spec.slot_start_ns(turn.slot), facts, step) {
             return false;
         }
@@ -416,16 +470,23 @@ impl Lifecycle {
             turn.has_asked = true;
             step.actions.push(Action::AskPeers);
         }
-        let is_able = |(peer, operator): &(&PeerIndex, &Operator)| {
-            **peer != self.me && operator.is_connected && !operator.is_unable
-        };
-        let is_needed = (facts.operators.iter().filter(is_able).count() as u64) < self.present.threshold;
-        let is_due = has_come_or_schedule(self.spec.quiet_moment_ns(turn.slot), facts, step);
-        if is_due && is_needed && turn.passed < PASSED_TURNS {
-            *turn = Turn { slot: later, passed: turn.passed + 1, has_asked: false };
+        let are_duties_done = has_come_or_schedule(self.spec.quiet_moment_ns(turn.slot), facts, step);
+        if !are_duties_done {
             return false;
         }
-        is_due
+        if self.is_needed_for_threshold(facts) && turn.postponements < MAX_POSTPONEMENTS {
+            *turn = Turn { slot: later_slot, postponements: turn.postponements + 1, has_asked: false };
+            return false;
+        }
+        true
+    }
+
+    /// Whether fewer than a threshold of the other nodes can sign.
+    fn is_needed_for_threshold(&self, facts: &Facts<'_>) -> bool {
+        let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
+        let signing_peers =
+            peers.filter(|(_, operator)| operator.is_connected && !operator.is_unable).count();
+        (signing_peers as u64) < self.present.threshold
     }
 
     /// Makes a removed operator's node leave the cluster once the epoch `last` is over.
@@ -441,7 +502,23 @@ impl Lifecycle {
     }
 }
 
-/// Whether the moment has come. If it has not, schedules the next step for that moment.
+/// Whether the marker files show that the node has a next lock, but that lock cannot be read.
+fn is_next_lock_unreadable(disk: &Disk) -> bool {
+    let expects_next_lock =
+        matches!(disk.node_state.phase, Phase::NextLock | Phase::RecoveredLock | Phase::Switching);
+    expects_next_lock && disk.next.is_none()
+}
+
+/// Returns the epoch after which the node's next key shares take over, if the node has such shares.
+fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
+    if is_next_lock_unreadable(facts.disk) {
+        // The epoch has to come from the operators' reports, or else from the ledger.
+        return facts.ends.last_epoch().or(facts.disk.promised);
+    }
+    facts.disk.next.as_ref()?.last_epoch
+}
+
+/// Returns whether the moment has come. Sets the time of the next step to that moment if it lies ahead, and otherwise clears that time.
 fn has_come_or_schedule(moment_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
     let moment = Time(moment_ns);
     if moment > facts.now {

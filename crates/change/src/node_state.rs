@@ -8,7 +8,8 @@ use qbft::Time;
 pub struct Markers {
     /// `left-cluster`: the hash of the lock whose cluster the operator has left.
     pub left: Option<Root>,
-    /// From `first-epoch.json`: the hash of a lock whose key shares no process has used yet, and the last epoch of the preceding shares.
+    /// The content of `first-epoch.json`, which exists while no process has used the node's new key shares. The first field is the hash of
+    /// the lock with these shares. The second field is the last epoch of the old shares.
     pub unused: Option<(Root, Epoch)>,
     /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
@@ -31,8 +32,8 @@ pub struct Markers {
 pub struct NodeState {
     /// Which signatures the slashing ledger may lack.
     pub history: History,
-    /// What the node waits for before it signs. [`Wait::RestoredShares`] exists only with [`History::Restored`], and
-    /// [`Wait::OtherClient`] only without.
+    /// The purpose of the unfinished doppelganger check, if there is such a check. A restored node has [`Wait::RestoredShares`], and any
+    /// other node has [`Wait::OtherClient`].
     pub wait: Option<Wait>,
     /// How far a change of the cluster has come.
     pub phase: Phase,
@@ -40,23 +41,25 @@ pub struct NodeState {
     unused: Option<(Root, Epoch)>,
 }
 
-/// What a node's slashing ledger may lack.
+/// Where a node's slashing ledger comes from. The origin tells which signatures the ledger may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The ledger has no known gap. The rollback check runs anyway, unless the operator vouches for the ledger.
+    /// The node has kept the ledger itself, so no signatures are known to be missing. The rollback check still runs, unless the operator
+    /// vouches for the ledger.
     Own,
     /// The ledger may lack the signatures of the Charon node that ran in this directory.
     AfterCharon,
-    /// The ledger may lack all signatures and promises since the backup, including any that Charon made.
+    /// The ledger comes from a backup. It lacks whatever was signed since then, and any last epoch that a later ceremony has set. This
+    /// state takes precedence over [`History::AfterCharon`].
     Restored,
 }
 
-/// What the doppelganger check has to establish before the node signs.
+/// The danger that the doppelganger check has to rule out. The node waits for the check before it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// No other validator client signs with the keys from which the shares were split.
+    /// Another validator client may still sign with the whole keys from which the shares were split.
     OtherClient,
-    /// The key shares from the backup have not expired.
+    /// The cluster may have replaced the key shares that were restored from the backup.
     RestoredShares,
 }
 
@@ -75,7 +78,7 @@ pub enum Phase {
     Switching,
 }
 
-/// What a start does about the doppelganger check.
+/// The decision whether a starting node runs the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
     /// The operator skips the doppelganger check, which also ends an unfinished check for later starts.
@@ -106,18 +109,20 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which a node that starts `now` may act as if it had been running with a trusted ledger. That time lies before
-    /// the shares' first slot. Returns `None` once the first slot is over, and the node then starts as usual.
+    /// Returns the time since which a node that starts `now` may trust its ledger without a rollback check. Returns `None` if the first
+    /// slot of the shares is already over.
     ///
-    /// This is safe because no process has run with these shares, so the node cannot have forgotten a signature or a consensus message. The
-    /// caller must first record durably that the shares are in use, so that no later start makes the same assumption.
+    /// No process has run with these shares, so the node cannot have forgotten a signature or a consensus message. The caller must first
+    /// record durably that the shares are in use. Otherwise a later start would make the same assumption.
     pub fn trusted_since(self, now: Time, spec: &Spec) -> Option<Time> {
         let begin = spec.slot_start_ns(spec.first_slot(self.first_epoch));
         let end_of_first_slot = begin.saturating_add(spec.slot_duration_ns());
         if now.0 >= end_of_first_slot {
             return None;
         }
-        Some(now.min(Time(begin - 1)))
+        // The node counts as running since before the first slot, so that it takes part in that slot's duties.
+        let just_before_first_slot = Time(begin - 1);
+        Some(now.min(just_before_first_slot))
     }
 }
 
@@ -129,7 +134,14 @@ impl NodeState {
             Markers { is_after_charon: true, .. } => History::AfterCharon,
             _ => History::Own,
         };
-        let wait = if history == History::Restored { Wait::RestoredShares } else { Wait::OtherClient };
+        // The marker `keys-watched` shows that a doppelganger check is unfinished.
+        let wait = if !markers.are_keys_watched {
+            None
+        } else if history == History::Restored {
+            Some(Wait::RestoredShares)
+        } else {
+            Some(Wait::OtherClient)
+        };
         let phase = match markers {
             Markers { is_switching: true, .. } => Phase::Switching,
             Markers { is_recovered: true, .. } => Phase::RecoveredLock,
@@ -137,16 +149,11 @@ impl NodeState {
             Markers { has_begun_change: true, .. } => Phase::InCeremony,
             _ => Phase::Settled,
         };
-        NodeState {
-            history,
-            wait: if markers.are_keys_watched { Some(wait) } else { None },
-            phase,
-            left: markers.left,
-            unused: markers.unused,
-        }
+        NodeState { history, wait, phase, left: markers.left, unused: markers.unused }
     }
 
-    /// Whether the node was restored, and has not yet ended both the rollback check and the doppelganger check.
+    /// Whether the node still counts as restored from a backup. It does until the rollback check and the doppelganger check have both
+    /// passed.
     pub fn is_restored(self) -> bool {
         self.history == History::Restored
     }
@@ -156,8 +163,8 @@ impl NodeState {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether the directory has the marker of having left a cluster. Only then does a start have to load the lock early, to compare
-    /// hashes.
+    /// Whether the operator has left a cluster from this directory. If not, [`has_left`](NodeState::has_left) is false for every lock, so
+    /// the caller need not load the lock to get its hash.
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
@@ -176,18 +183,19 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped at all. It may not if the ledger is known to lack signatures.
+    /// Whether the rollback check may be skipped. It must run if the ledger is known to lack signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
 
-    /// Decides what a start does about the doppelganger check. `epochs` is the configured length of the check, and `has_new_shares` is true
-    /// at the first start with new key shares.
+    /// Decides whether a starting node runs the doppelganger check. `epochs` is the configured length of the check. `has_new_shares` is
+    /// true at the first start with new key shares.
     pub fn watch(self, epochs: u64, has_new_shares: bool) -> Watch {
         if epochs == 0 {
             return Watch::Skipped;
         }
-        if self.wait.is_some() {
+        let has_unfinished_check = self.wait.is_some();
+        if has_unfinished_check {
             return Watch::GoesOn;
         }
         if has_new_shares { Watch::Needless } else { Watch::IfKeysWereSplit }

@@ -19,7 +19,10 @@ pub const MAX_BYTES: usize = 2_000_000;
 /// The most recovery keys that a node keeps: the key of its first backup, and the keys of its latest backups.
 const MOST_KEYS: usize = 16;
 
-/// A lock's place in the sequence of its cluster's locks. Each new lock has either later key shares or more validators.
+/// A lock's place in the sequence of its cluster's locks.
+///
+/// A change either replaces the key shares or adds validators. So of two locks, the newer has a later `last_old_epoch`, or else more
+/// validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     /// The lock's hash.
@@ -49,29 +52,36 @@ impl Generation {
             // A lock that only adds validators is useless once its key shares have a last epoch.
             return self.validators > present.validators && last_epoch.is_none();
         }
-        // New shares must begin later than the present shares began, and not before the present shares end.
-        self.validators >= present.validators
-            && self.last_old_epoch > present.last_old_epoch
-            && self.last_old_epoch >= last_epoch
+        // Key shares take over after their `last_old_epoch`. In both comparisons, `None` is earlier than every epoch.
+        let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
+        let take_over_after_present_shares = self.last_old_epoch >= last_epoch;
+        self.validators >= present.validators && are_shares_newer && take_over_after_present_shares
     }
 
-    /// Chooses the newest of the parcels that a peer offers to a restored node with this lock. Returns `None` if the node needs no parcel.
+    /// Chooses the newest usable parcel among those that a peer offers to a restored node. `self` is the generation of the restored lock.
+    /// Returns `None` if the node needs no parcel.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
     pub fn choose(&self, offered: &[Label], ends: &Ends) -> Result<Option<Generation>, &'static str> {
-        let newer = offered
-            .iter()
-            .map(|label| label.generation)
-            .filter(|offered| offered.replaces(self, ends.last_epoch()));
-        let newest = newer.max_by_key(|newer| (newer.last_old_epoch, newer.validators));
-        match (newest, ends.end()) {
-            // Without a proof, the cluster may have abandoned the parcel's change, and still sign with the restored shares.
-            (Some(_), None) => Err("it has a parcel, but no proof that the cluster has changed"),
-            (None, Some(_)) if offered.is_empty() => Err("it has no parcel of this node"),
-            (None, Some(_)) => Err("it has only an outdated parcel"),
-            (newest, _) => Ok(newest),
+        let generations = offered.iter().map(|label| label.generation);
+        let usable = generations.filter(|generation| generation.replaces(self, ends.last_epoch()));
+        let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
+        let is_change_proven = ends.end().is_some();
+        if !is_change_proven {
+            // Without a proof, the cluster may have abandoned the parcel's change, and may still sign with the restored shares.
+            if newest.is_some() {
+                return Err("it has a parcel, but no proof that the cluster has changed");
+            }
+            return Ok(None);
         }
+        if offered.is_empty() {
+            return Err("it has no parcel of this node");
+        }
+        if newest.is_none() {
+            return Err("it has only an outdated parcel");
+        }
+        Ok(newest)
     }
 }
 
@@ -102,11 +112,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the recovery keys for which to encrypt the parcel of `lock`. These are normally the keys of backups of other locks. A backup
-    /// of `lock` has the shares already, and a needless parcel is a risk because it opens without the keystores' passphrase.
+    /// Returns the recovery keys for which to encrypt the parcel of `lock`. Each key belongs to one backup.
     ///
-    /// If all backups are of `lock` but a parcel exists, here or at a peer, all keys are returned. The new parcel then replaces the old
-    /// parcel, which discarded backups could still open.
+    /// Backups of `lock` itself are left out, because they already have the shares. Including them would be a risk, since a parcel opens
+    /// without the keystores' passphrase.
+    ///
+    /// There is one exception. If a parcel exists (`has_parcel`) and all backups are of `lock`, all keys are returned. The existing parcel
+    /// was encrypted for backups that the operator has since discarded. Whoever finds such a backup could open that parcel, so a new parcel
+    /// has to overwrite it.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let use_all_keys = has_parcel && self.0.iter().all(|key| key.lock == lock);
         self.0
@@ -130,7 +143,7 @@ pub fn recipients_hash(recipients: &[&str]) -> Root {
 /// The unencrypted header of a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// The lock that the parcel's key shares belong to.
+    /// Identifies the lock that the parcel's key shares belong to, and that lock's place among the cluster's locks.
     pub generation: Generation,
     /// The node whose key shares the parcel contains.
     pub node: NodePublicKey,
@@ -159,10 +172,13 @@ impl Label {
 }
 
 /// A parcel that is signed by the node named in its label. Its JSON is the same on the wire and on disk.
+///
+/// The inner value has the fields as they were parsed. It is wrapped in this type only if its signature is valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unverified")]
 pub struct Parcel(Unverified);
 
+/// The fields of a parcel, without any guarantee about the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Unverified {
     label: Label,

@@ -26,7 +26,7 @@ pub enum FirstAction {
 pub struct PendingLock {
     /// The last epoch of the old shares; `None` if the lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the peers no longer need this node to finish the lock's ceremony.
+    /// Whether the lock's ceremony is over for all operators. Until then, the peers may still need messages from this node.
     pub is_ceremony_over: bool,
 }
 
@@ -42,7 +42,8 @@ pub fn first_action(
     }
     let Some(next) = next else { return FirstAction::Run };
     let is_due = match next.last_epoch {
-        Some(last) => now > Some(last),
+        // While the current epoch is unknown, the old shares do not count as expired.
+        Some(last) => now.is_some_and(|epoch| epoch > last),
         None => next.is_ceremony_over,
     };
     // An interrupted switch leaves a mix of old and new files, so it must be finished before the node can run.
@@ -82,28 +83,34 @@ pub struct Circumstances {
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether the node starts so early that no process can have used the new key shares.
+    /// Whether the new key shares are certain to have signed nothing. That holds if this is their first start, and their first slot is not
+    /// over.
     pub are_shares_unused: bool,
 }
 
 /// The checks that a starting node runs before it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Precautions {
-    /// Whether the rollback check is skipped.
+    /// Whether the node trusts its ledger from the start, and so skips the rollback check.
     pub trusts_ledger: bool,
-    /// What becomes of the doppelganger check.
+    /// Whether the node runs the doppelganger check, which watches the chain for another signer.
     pub watch: Watch,
     /// Whether the node starts from a restored backup.
     pub is_restored: bool,
 }
 
 impl Precautions {
-    /// Decides which checks a start runs. A ledger that is known to lack signatures always gets the rollback check.
+    /// Decides whether a start runs the rollback check and the doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
-        let is_vouched_for = circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
+        // A ledger cannot lack signatures of key shares that have never signed.
+        let has_reason_to_trust = circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
+        // A ledger that is known to lack signatures always gets the rollback check.
+        let skips_rollback_check = has_reason_to_trust && node_state.can_trust_ledger();
+        let doppelganger_check =
+            node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
         Precautions {
-            trusts_ledger: is_vouched_for && node_state.can_trust_ledger(),
-            watch: node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares),
+            trusts_ledger: skips_rollback_check,
+            watch: doppelganger_check,
             is_restored: node_state.is_restored(),
         }
     }

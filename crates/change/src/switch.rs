@@ -9,26 +9,31 @@ pub use self::operations::{Operation, Plan};
 pub use crate::node_state::UnusedShares;
 
 /// For how many epochs a node delays its switch to a lock with more validators, while a peer has not finished the ceremony.
-const STAY_EPOCHS: u64 = 10;
+const CEREMONY_WAIT_EPOCHS: u64 = 10;
 
-/// How often a node may postpone its restart because the cluster needs it. The limit keeps a dead peer from blocking a change.
-pub const PASSED_TURNS: usize = 2;
+/// The maximum number of times that a node postpones its restart because too few other nodes can sign. Without this limit, a dead peer
+/// would block a change for ever.
+pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// Whether new key shares sign the pending partial exits again. They do not if the threshold falls, because the existing signatures could
-/// then complete an exit with fewer operators than the signers expected.
+/// Whether the new key shares sign the operator's pending partial exits again.
+///
+/// Exits are not carried over to a lower threshold. An operator signed its exit expecting that the old threshold of operators must agree.
+/// The new signatures could complete the exit with fewer operators.
 pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }
 
 /// Whether a node has waited long enough for its peers to finish a ceremony that adds validators. The node got the new lock in the epoch
 /// `since`.
-pub fn has_stayed_enough(since: Epoch, now: Epoch) -> bool {
-    now.0 >= since.0.saturating_add(STAY_EPOCHS)
+pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
+    now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
 
 /// Returns the most epochs that it takes until all running nodes have switched to a lock with more validators.
-pub fn longest_turns(nodes: usize) -> u64 {
-    STAY_EPOCHS + ((PASSED_TURNS + 1) * nodes) as u64
+pub fn max_switch_epochs(nodes: usize) -> u64 {
+    // A node first waits for the ceremony to end. It then gets a turn every `nodes` epochs, and may postpone some of these turns.
+    let turns_per_node = MAX_POSTPONEMENTS + 1;
+    CEREMONY_WAIT_EPOCHS + (turns_per_node * nodes) as u64
 }
 
 /// Returns the next epoch after `now` in which this node may switch to a lock with more validators. The nodes take turns, one per epoch, so
@@ -99,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_node_stays_ten_epochs_for_a_peer() {
-        assert_eq!([14, 15].map(|now| has_stayed_enough(Epoch(5), Epoch(now))), [false, true]);
+        assert_eq!([14, 15].map(|now| has_waited_for_ceremony(Epoch(5), Epoch(now))), [false, true]);
     }
 
     #[test]

@@ -271,7 +271,9 @@ impl Engine {
             Input::Builders(builders) => self.config.builders = builders,
             Input::Slashed(slashed) => self.slashings_seen(slashed, out),
             Input::Brake(stored) => self.brake_read(stored, out),
-            Input::SharesContradicted(are_contradicted) => self.note_contradiction(are_contradicted, out),
+            Input::SharesContradicted(are_contradicted) => {
+                self.set_shares_contradicted(are_contradicted, out)
+            }
             Input::DoubtedPeers(peers) => self.doubt_peers(peers),
             Input::Resolved(duties) => self.resolved(duties, out),
             Input::ResolveFailed(epoch) => self.schedule.note_lack(&self.window, self.now, epoch, true),
@@ -300,7 +302,7 @@ impl Engine {
             Input::Connected(peer) => self.peer_connected(peer, out),
             Input::Disconnected(peer) => {
                 self.connected.remove(&peer);
-                self.rollback.trust.lost(peer);
+                self.rollback.trust.note_disconnect(peer);
                 self.clocks.forget(peer);
                 self.beacon.cluster.disconnect(peer);
                 self.presence.disconnect(peer, self.now);
@@ -499,7 +501,7 @@ impl Engine {
             // A restarted node has forgotten its votes, and a duplicate node may be voting. Both join as observers.
             let observes_until = rollback::observes_until(config.peers, *began, *first_connected, window);
             let is_too_late = window.slot_start(duty.slot) <= observes_until;
-            let is_observer = is_too_late || rollback.own_duplicates.forbid_signing();
+            let is_observer = is_too_late || rollback.own_duplicates.forbids_signing();
             let role = if is_observer { Role::Observer } else { Role::Voter };
             let instance = config.rules.instance(duty, config.peers, role, window);
             let doublings = doublings.get(&duty.kind).copied().unwrap_or(0);

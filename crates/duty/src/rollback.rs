@@ -35,9 +35,9 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 pub struct PeerMemory {
     /// The highest signatures seen from each peer.
     pub seen: PeerWatermarks,
-    /// Since when the node has listened without a break.
+    /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset this time.
     pub since: Time,
-    /// The peers that were linked to the node when this memory was saved, and since when.
+    /// For each peer whose messages were arriving when this memory was saved, the time since which they had arrived without a gap.
     pub linked: BTreeMap<PeerIndex, Time>,
     /// When this memory was saved.
     pub until: Time,
@@ -59,7 +59,7 @@ pub struct WatermarkQuery {
     pub instance: InstanceId,
     /// The timestamp of the peer's last reply to this process. Repeating it proves that the process was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender requests the watermarks that the peer holds for the sender.
+    /// Whether the reply should include the highest signatures that the peer has seen from the sender.
     pub asks: bool,
 }
 
@@ -70,9 +70,10 @@ pub struct WatermarkReply {
     pub at: Time,
     /// The peer's watermarks for the querying node, if the query requested them.
     pub seen: Option<Watermarks>,
-    /// Since when the peer has listened without a break. Older releases do not report this.
+    /// The time since which the replying peer has been running and recording signatures. Older releases do not report this.
     pub since: Option<Time>,
-    /// Since when the querying node has reached the peer without a break. Older releases do not report this.
+    /// The time since which the querying node's messages have arrived at the replying peer without a gap. Older releases do not report
+    /// this.
     pub linked_since: Option<Time>,
     /// The oldest other running process of the querying node.
     pub duplicate: Option<InstanceId>,
@@ -88,8 +89,8 @@ pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
     /// The highest signatures seen from each peer. Only checked partial signatures count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
-    /// Since when this node has listened without a break.
-    listens_since: Time,
+    /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset this time.
+    recording_since: Time,
     links: Links,
     /// When the running process of each peer began, as that process reports.
     peers_began: BTreeMap<PeerIndex, Time>,
@@ -99,11 +100,13 @@ pub(crate) struct RollbackCheck {
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// The clearance at the last call of `has_new_clearance`.
-    clearance: Clearance,
-    /// Whether an attestation was withheld because its source epoch is too early.
+    /// What this node was allowed to sign at the previous call of `poll_clearance_change`.
+    previous_clearance: Clearance,
+    /// Whether the latest attestation was withheld because it could surround an attestation that the ledger lacks. That danger ends when
+    /// the chain justifies a later source epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
+    /// The timestamp of each peer's latest reply.
     echoes: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
@@ -113,13 +116,13 @@ impl RollbackCheck {
         RollbackCheck {
             instance,
             seen: PeerWatermarks::new(),
-            listens_since: instance.began,
+            recording_since: instance.began,
             links: Links::new(window.slot_ns()),
             peers_began: BTreeMap::new(),
             sent: Watermarks::new(),
             foreign: Watermarks::new(),
             duplicates: DuplicateDetector::new(2 * window.slot_ns()),
-            clearance: trust.clearance(),
+            previous_clearance: trust.clearance(),
             trust,
             awaits_justification: false,
             own_duplicates: OwnDuplicates::new(instance, qbft::faults(peers), 2 * window.slot_ns()),
@@ -128,18 +131,20 @@ impl RollbackCheck {
         }
     }
 
-    /// Restores what an earlier process of this node has seen of its peers. A downtime of up to `bridged_ns` does not count as a break,
-    /// because peers send their latest signatures again.
-    pub(crate) fn remember(&mut self, memory: PeerMemory, bridged_ns: i64) {
+    /// Restores what an earlier process of this node has seen of its peers.
+    ///
+    /// Peers send their latest signatures again after a restart. So if the node was down for at most `max_downtime_ns`, it has missed
+    /// nothing, and counts as having recorded signatures all along.
+    pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
-        for (peer, seen) in seen {
-            for (key, highest) in seen {
+        for (peer, watermarks) in seen {
+            for (key, highest) in watermarks {
                 self.see(peer, key, highest);
             }
         }
         let downtime_ns = self.instance.began.0.saturating_sub(until.0);
-        if downtime_ns <= bridged_ns {
-            self.listens_since = self.listens_since.min(since);
+        if downtime_ns <= max_downtime_ns {
+            self.recording_since = self.recording_since.min(since);
             self.links.resume(linked, self.instance.began);
         }
     }
@@ -156,20 +161,23 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Notes since when a peer has listened, and since when this node has reached that peer. The listening time counts only if the
-    /// peer's clock agrees with this node's.
+    /// Stores the two times in a peer's reply that tell which of this node's signatures the peer can have seen.
+    ///
+    /// The peer has been recording signatures since `peer_recording_since`. This node's messages have arrived there without a gap since
+    /// `linked_since`.
     pub(crate) fn note_listening(
         &mut self,
         peer: PeerIndex,
-        (since, linked_since): (Option<Time>, Option<Time>),
+        peer_recording_since: Option<Time>,
+        linked_since: Option<Time>,
         clocks_agree: bool,
     ) {
-        // An older release does not report since when it has listened, so the start of its process is used instead.
-        let since = since.or_else(|| self.peers_began.get(&peer).copied());
+        // An older release does not report since when it has been recording, so the start of its process is used instead.
+        let reported_since = peer_recording_since.or_else(|| self.peers_began.get(&peer).copied());
         // If the peer's clock disagrees with the local clock, its timestamp does not show which signatures the peer can have seen.
-        let since = if clocks_agree { since } else { None };
-        self.trust.set_listening_since(peer, since);
-        self.trust.linked(peer, linked_since);
+        let usable_since = if clocks_agree { reported_since } else { None };
+        self.trust.set_listening_since(peer, usable_since);
+        self.trust.set_linked_since(peer, linked_since);
     }
 
     /// Notes a signature that this process sends.
@@ -177,16 +185,17 @@ impl RollbackCheck {
         raise(&mut self.sent, key, highest);
     }
 
-    /// Processes what a peer has seen of this node. Returns true if the peer claims signatures that this node cannot have
-    /// made yet.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node.
+    ///
+    /// `limit` is the highest epoch and slot that this node can have signed. Returns true if the claim exceeds that limit.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
-        seen: Watermarks,
-        present: trust::ChainTime,
+        claimed: Watermarks,
+        limit: trust::ChainTime,
         now: Time,
     ) -> bool {
-        self.trust.take_claims(peer, seen, &self.sent, present, now)
+        self.trust.take_claims(peer, claimed, &self.sent, limit, now)
     }
 
     /// Notes what another process signed with this node's shares.
@@ -195,7 +204,7 @@ impl RollbackCheck {
     }
 
     /// Whether signing `what` may be slashable together with a signature that another process has made with this node's key shares.
-    pub(crate) fn is_foreign(&self, key: &GroupKey, what: Signable) -> bool {
+    pub(crate) fn conflicts_with_other_process(&self, key: &GroupKey, what: Signable) -> bool {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
 
@@ -209,7 +218,7 @@ impl RollbackCheck {
     /// Returns what this node has seen of its peers, to be saved for the node's next process.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
         let linked = self.links.unbroken(now);
-        PeerMemory { seen: self.seen.clone(), since: self.listens_since, linked, until: now }
+        PeerMemory { seen: self.seen.clone(), since: self.recording_since, linked, until: now }
     }
 
     pub(crate) fn all_seen(&self) -> &PeerWatermarks {
@@ -223,13 +232,17 @@ impl RollbackCheck {
 
     /// Returns the reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
-        let seen = || self.seen.get(&to).cloned().unwrap_or_default();
+        let wants_watermarks = query.asks;
+        let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
+        // If the peer's messages have not been arriving, the period without a gap begins only now.
+        let linked_since = self.links.since(to, now).unwrap_or(now);
+        let second_process = self.duplicates.other_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
-            seen: if query.asks { Some(seen()) } else { None },
-            since: Some(self.listens_since),
-            linked_since: Some(self.links.since(to, now).unwrap_or(now)),
-            duplicate: self.duplicates.other_of(to, &query.instance, now),
+            seen: if wants_watermarks { Some(watermarks()) } else { None },
+            since: Some(self.recording_since),
+            linked_since: Some(linked_since),
+            duplicate: second_process,
         }
     }
 
@@ -238,17 +251,19 @@ impl RollbackCheck {
         WatermarkQuery {
             instance: self.instance,
             echo: self.echoes.get(&to).copied(),
-            asks: self.trust.asks(to),
+            asks: self.trust.awaits_claim_of(to),
         }
     }
 
-    /// Keeps the time of a reply, to repeat it in the next query.
-    pub(crate) fn echo(&mut self, peer: PeerIndex, at: Time) {
+    /// Stores the timestamp of a peer's reply. The next query repeats the timestamp, which proves that this process was running then.
+    pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.echoes.insert(peer, at);
     }
 
-    /// Whether it is time to query peers: twice a slot, and twelve times a slot while nothing slashable may be signed.
-    pub(crate) fn is_query_due(&mut self, now: Time, window: &Window) -> bool {
+    /// Returns true if it is time to query the peers, and then schedules the next query.
+    ///
+    /// Queries go out twice a slot. While this node may sign no attestation or block, they go out twelve times a slot.
+    pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
         }
@@ -258,23 +273,26 @@ impl RollbackCheck {
         true
     }
 
-    /// Whether the clearance has changed since the last call.
-    pub(crate) fn has_new_clearance(&mut self) -> bool {
+    /// Returns whether the set of messages that this node may sign has changed since the previous call.
+    pub(crate) fn poll_clearance_change(&mut self) -> bool {
         let clearance = self.trust.clearance();
-        let has_changed = clearance != self.clearance;
-        self.clearance = clearance;
+        let has_changed = clearance != self.previous_clearance;
+        self.previous_clearance = clearance;
         has_changed
     }
 
-    /// Checks whether these attestations or blocks may be signed.
+    /// Checks whether these attestations or blocks may be signed. Also remembers, for the status, whether an attestation has to wait for
+    /// the chain to justify a later source.
+    ///
+    /// [`Reason::LedgerUnwitnessed`] means that the ledger may lack a conflicting signature.
     pub(crate) fn allows(&mut self, items: &[Item]) -> Result<(), Reason> {
-        if self.own_duplicates.forbid_signing() {
+        if self.own_duplicates.forbids_signing() {
             return Err(Reason::RunTwice);
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
-            self.awaits_justification = refused.is_some_and(|item| clearance.lacks_source(item.what));
+            self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }
         if refused.is_some() {
             return Err(Reason::LedgerUnwitnessed);
@@ -283,16 +301,20 @@ impl RollbackCheck {
     }
 
     /// Returns why attestations of `epoch` may not be signed, or `None` if they may.
-    pub(crate) fn withholds(&self, epoch: Epoch) -> Option<Reason> {
-        let is_waiting = match self.trust.clearance() {
-            Clearance::Nothing => true,
-            Clearance::Above(missing, _) => epoch <= missing.last_target() || self.awaits_justification,
-            Clearance::Everything => false,
-        };
-        if self.own_duplicates.forbid_signing() {
+    pub(crate) fn withholding_reason(&self, epoch: Epoch) -> Option<Reason> {
+        if self.own_duplicates.forbids_signing() {
             return Some(Reason::RunTwice);
         }
-        if is_waiting { Some(Reason::LedgerUnwitnessed) } else { None }
+        let may_conflict_with_lost_signature = match self.trust.clearance() {
+            Clearance::Nothing => true,
+            Clearance::Above(lost_signatures, _) => {
+                let could_be_double_vote = epoch <= lost_signatures.last_target();
+                let could_be_surround_vote = self.awaits_justification;
+                could_be_double_vote || could_be_surround_vote
+            }
+            Clearance::Everything => false,
+        };
+        if may_conflict_with_lost_signature { Some(Reason::LedgerUnwitnessed) } else { None }
     }
 
     /// Returns the next time at which the check must run even if no input arrives.
@@ -301,7 +323,8 @@ impl RollbackCheck {
     }
 }
 
-fn raise(known: &mut Watermarks, key: GroupKey, highest: Watermark) {
-    let known = known.entry(key).or_default();
+/// Raises the validator's watermark in `watermarks` to at least `highest`.
+fn raise(watermarks: &mut Watermarks, key: GroupKey, highest: Watermark) {
+    let known = watermarks.entry(key).or_default();
     *known = known.raised_to(highest);
 }

@@ -11,7 +11,7 @@
 //! | `lifecycle` | drives the node lifecycle (`change::lifecycle`): expiry, the switch, leaving, restores, parcels, former shares and the brake |
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
-//! | `ends` | keeps the proof that a lock has ended |
+//! | `ends` | stores the proofs that a lock was replaced |
 //! | `recovery` | the recovery protocol: exchanges that proof and the parcels, also with nodes that have another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
@@ -39,6 +39,7 @@ use std::time::Duration;
 use change::exit_record::{ExitRecord, Holder};
 use change::{Action, Content, Id, Kind, State, Statement};
 use duty::{BrakeRecord, Input};
+use eth::Epoch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use store::changes::StoredBoard;
@@ -120,7 +121,8 @@ async fn run(
     loop {
         tokio::select! {
             _ = tick.tick() => {
-                block_in_place(|| changes.start_due_actions().map(|()| context.ends.add_reports_from(&changes.stored.board)))?;
+                block_in_place(|| changes.start_due_actions())?;
+                block_in_place(|| context.ends.add_reports_from(&changes.stored.board));
                 block_in_place(|| builders::follow_peers(context, exchange.builder_reports()))?;
                 report.show(&changes.stored.board, changes.progress());
             }
@@ -135,7 +137,7 @@ struct Changes<'a> {
     stored: StoredBoard,
     ceremony: Ceremony,
     combining: Combining,
-    /// The suggestions whose exits this run has put into the record of exits.
+    /// The suggestions that `record_exits` has already written to the record of exits.
     recorded: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
 }
@@ -145,112 +147,159 @@ impl Changes<'_> {
     /// is refused as too late.
     fn start_due_actions(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
-        if !self.stored.directory().exists() && self.ceremony.suggestion().is_none() {
+        // A node that has never seen a suggestion has no directory for them. Taking the file lock would create that directory.
+        let has_work = self.stored.directory().exists() || self.ceremony.suggestion().is_some();
+        if !has_work {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
         // Exits are recorded before the sweep drops old suggestions. A node that was offline may only just have learned their outcome.
         self.record_exits();
         self.stored.sweep(now);
-        for id in self.combining.finished() {
+        for id in self.combining.take_finished() {
             self.stored.finish(id)?;
         }
         self.follow_ceremony(now)?;
         for action in self.stored.board.actions(now) {
             self.start(action, now)?;
         }
+        // The actions may have released signatures of further exits.
         self.record_exits();
-        let is_closed = |entry: &&change::Entry| {
-            entry.has_consent() && !matches!(entry.state(now), State::Open | State::Agreed)
-        };
-        let closed: Vec<Id> =
-            self.stored.board.entries().into_iter().filter(is_closed).map(|entry| entry.id).collect();
-        for id in closed {
-            self.stored.drop_held_signatures(id);
-        }
+        self.delete_consents_of_closed_suggestions(now);
         Ok(())
     }
 
-    /// The board ends with its lock, so the lasting record takes over who has got signatures of exits.
+    /// Deletes the operator's consent to each suggestion that is over, together with the partial signatures that were kept for it.
+    fn delete_consents_of_closed_suggestions(&mut self, now: u64) {
+        let mut closed = Vec::new();
+        for entry in self.stored.board.entries() {
+            let is_pending = matches!(entry.state(now), State::Open | State::Agreed);
+            if entry.has_consent() && !is_pending {
+                closed.push(entry.id);
+            }
+        }
+        for id in closed {
+            self.stored.drop_held_signatures(id);
+        }
+    }
+
+    /// Writes to the record of exits who has received signatures of exits through the board's suggestions. The board is deleted at the
+    /// switch to the next lock, but these signatures stay valid.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
             if self.recorded.contains(&entry.id) {
                 continue;
             }
-            let Some(holder) = Holder::after(entry, board.lock(), board.me()) else { continue };
-            let news = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
-            crate::exit_record::note(&self.recovery.context.config.data, &news);
+            let Some(holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
+            let addition = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
+            crate::exit_record::note(&self.recovery.context.config.data, &addition);
             self.recorded.insert(entry.id);
         }
     }
 
     /// Starts or carries out one action that the board has returned.
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {
-        let board = &self.stored.board;
         match action {
-            Action::Release(id) => {
-                let held = self.stored.held_signatures(id).ok();
-                let mut statement = held.and_then(|held| self.stored.board.release(id, held, now).ok());
-                if statement.is_none() {
-                    tracing::error!(topic = "change", %id, "the signatures that `phalanx approve` made are damaged");
-                    statement = self.stored.board.fail(id, now).ok();
-                }
-                self.store(statement)?;
-            }
-            Action::Combine(id) => {
-                let Some(entry) = board.entry(id) else { return Ok(()) };
-                if let Content::Builders(list) = entry.content() {
-                    builders::adopt(&self.recovery.context, list)?;
-                    self.stored.finish(id)?;
-                } else {
-                    self.combining.start(entry);
-                }
-            }
-            // A confined node cannot hold a ceremony. The node lifecycle first restarts it without confinement.
-            Action::Begin(_) if self.recovery.context.open.is_none() => {}
-            Action::Begin(id) => {
-                self.ceremony.begin(id)?;
-                self.stored.board.set_ceremony(Some(id));
-            }
+            Action::Release(id) => self.release_signatures(id, now)?,
+            Action::Combine(id) => self.apply_change(id)?,
+            Action::Begin(id) => self.begin_ceremony(id)?,
             Action::CallOff(_) => self.ceremony.call_off(),
-            Action::Leave(last) => _ = self.recovery.context.leaves_after.lock().get_or_insert(last),
+            Action::Leave(last_epoch) => {
+                let mut leaves_after = self.recovery.context.leaves_after.lock();
+                if leaves_after.is_none() {
+                    *leaves_after = Some(last_epoch);
+                }
+            }
         }
+        Ok(())
+    }
+
+    /// Puts the partial signatures that the operator made when approving on the board. If they are unusable, puts a statement of
+    /// failure there instead.
+    fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
+        let held = self.stored.held_signatures(id).ok();
+        let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
+        if statement.is_none() {
+            tracing::error!(topic = "change", %id, "the signatures that `phalanx approve` made are damaged");
+            statement = self.stored.board.fail(id, now).ok();
+        }
+        self.store(statement)
+    }
+
+    /// Puts a change into effect after enough operators have released their signatures.
+    fn apply_change(&mut self, id: Id) -> Result<(), store::Error> {
+        let Some(entry) = self.stored.board.entry(id) else { return Ok(()) };
+        // A list of builders has no signatures to combine, so it takes effect at once.
+        if let Content::Builders(list) = entry.content() {
+            builders::adopt(&self.recovery.context, list)?;
+            return self.stored.finish(id);
+        }
+        self.combining.start(entry);
+        Ok(())
+    }
+
+    /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
+    fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
+        // The sandbox hides the key shares, which a ceremony needs. The node lifecycle first restarts the node outside the sandbox.
+        let is_sandboxed = self.recovery.context.open.is_none();
+        if is_sandboxed {
+            return Ok(());
+        }
+        self.ceremony.begin(id)?;
+        self.stored.board.set_ceremony(Some(id));
         Ok(())
     }
 
     /// Keeps this node's ceremony running, and reports its result on the board.
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
+        self.report_new_lock(id, now)?;
+        match self.ceremony.poll(self.stored.board.entry(id)) {
+            None => Ok(()),
+            Some(Ended::Left(last_epoch)) => self.finish_as_leaving_operator(id, last_epoch, now),
+            Some(Ended::Failed) => self.clean_up_failed_ceremony(id, now),
+        }
+    }
+
+    /// Reports on the board that this node has the new lock, if it has that lock and has not reported so yet.
+    fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let board = &self.stored.board;
-        let is_unreported =
-            board.entry(id).is_some_and(|entry| !entry.said(Kind::Changed).contains(&board.me()));
-        if is_unreported && let Some(last_epoch) = self.recovery.locks.next().map(|(_, next)| next.last_epoch)
-        {
-            let statement = self.stored.board.report_change(id, last_epoch, now).ok();
+        let Some(entry) = board.entry(id) else { return Ok(()) };
+        let has_reported = entry.said(Kind::Changed).contains(&board.me());
+        if has_reported {
+            return Ok(());
+        }
+        let Some((_, next_lock)) = self.recovery.locks.next() else { return Ok(()) };
+        let report = self.stored.board.report_change(id, next_lock.last_epoch, now).ok();
+        self.store(report)
+    }
+
+    /// Finishes a ceremony that has removed this node's operator. `last_epoch` is the last epoch of the old key shares, if known.
+    fn finish_as_leaving_operator(
+        &mut self,
+        id: Id,
+        last_epoch: Option<Epoch>,
+        now: u64,
+    ) -> Result<(), store::Error> {
+        // A leaving operator reports the change too. If many operators leave, the remaining operators are too few to prove the change.
+        if last_epoch.is_some() {
+            let report = self.stored.board.report_change(id, last_epoch, now).ok();
+            self.store(report)?;
+        }
+        self.stored.finish(id)
+    }
+
+    /// Tells the peers that the ceremony has failed, and deletes the ceremony's files.
+    fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
+        // If the ceremony was called off, the board already shows why, and no statement of failure is needed.
+        let is_agreed = self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
+        if is_agreed {
+            let statement = self.stored.board.fail(id, now).ok();
             self.store(statement)?;
         }
-        match self.ceremony.poll(self.stored.board.entry(id)) {
-            None => {}
-            Some(Ended::Left(last_epoch)) => {
-                // A leaving operator reports the end too. After a large removal, the remaining operators alone are too few to prove it.
-                let statement =
-                    last_epoch.and_then(|last| self.stored.board.report_change(id, Some(last), now).ok());
-                self.store(statement)?;
-                self.stored.finish(id)?;
-            }
-            Some(Ended::Failed) => {
-                // If the ceremony was called off, the board already shows why, and no statement of failure is needed.
-                let is_agreed =
-                    self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
-                if is_agreed {
-                    let statement = self.stored.board.fail(id, now).ok();
-                    self.store(statement)?;
-                }
-                self.ceremony.forget()?;
-                self.stored.board.set_ceremony(None);
-            }
-        }
+        self.ceremony.forget()?;
+        self.stored.board.set_ceremony(None);
         Ok(())
     }
 
@@ -259,6 +308,7 @@ impl Changes<'_> {
         self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }
 
+    /// Writes the statement to disk, if there is one.
     fn store(&mut self, statement: Option<Statement>) -> Result<(), store::Error> {
         let Some(statement) = statement else { return Ok(()) };
         self.stored.store(&statement)

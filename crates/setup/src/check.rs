@@ -156,7 +156,7 @@ pub async fn check(config: &Config) -> Vec<Finding> {
         count(operators, "operator")
     );
     findings.push(Finding::good("cluster files", text));
-    let damaged = store::damage::passed_over(&config.files.data, &config.overrides_file);
+    let damaged = store::damage::find_damaged_files(&config.files.data, &config.overrides_file);
     findings.extend(damaged.into_iter().map(|text| Finding::new("other files", Verdict::Poor, text)));
     let (spec, upstream) = upstream::check(config, Some(lock.definition.fork_version)).await;
     findings.push(ledger::check(config, lock, spec.as_ref(), node));

@@ -45,8 +45,11 @@ impl FormerSignatures {
         }
     }
 
-    /// Returns a floor that refuses the target epochs and slots that earlier processes can have signed. The floor includes the last target
-    /// or slot only once that is over at `present`, so the floor costs no duty.
+    /// Returns the floor for the ledger in the slot `present`. The floor makes the ledger refuse every target epoch and slot that an
+    /// earlier process can have signed.
+    ///
+    /// The target is left out until its epoch is over, and the slot is left out until it is over. So the floor never refuses a duty that is
+    /// still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // The source floor stays at 0. A higher source floor would refuse all attestations while the chain does not finalize.

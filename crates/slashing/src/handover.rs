@@ -18,9 +18,9 @@ pub struct Handover {
 /// What a ledger records about a handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandoverChange {
-    /// The ledger promises to permit nothing after the handover's last epoch.
+    /// The ledger will refuse every attestation and block after `last_epoch`, because new key shares take over then.
     Promised(Handover),
-    /// The promise is withdrawn: the shares do not expire.
+    /// The ledger has no last epoch any more, so its key shares do not expire.
     Withdrawn,
 }
 

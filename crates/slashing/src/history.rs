@@ -60,8 +60,8 @@ impl History {
 
     /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
     fn judge_vote(&self, vote: SignedAttestation) -> Result<Novelty, Refusal> {
-        reachable(vote.source.0)?;
-        reachable(vote.target.0)?;
+        check_in_range(vote.source.0)?;
+        check_in_range(vote.target.0)?;
         if vote.source > vote.target {
             return Err(Refusal::SourceAfterTarget { source_epoch: vote.source, target_epoch: vote.target });
         }
@@ -93,7 +93,7 @@ impl History {
 
     /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and nothing at or below the floor.
     fn judge_block(&self, block: Proposal) -> Result<Novelty, Refusal> {
-        reachable(block.slot.0)?;
+        check_in_range(block.slot.0)?;
         if self.blocks.iter().any(|earlier| earlier.slot == block.slot && *earlier != block) {
             return Err(Refusal::ConflictingBlock { slot: block.slot });
         }
@@ -139,18 +139,23 @@ impl History {
         assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no floor");
     }
 
+    /// Removes the oldest attestations beyond the limit, and raises the floor to cover them.
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // Records with equal epochs are pruned together. They block each other, so a record that stayed alone could be signed again.
+            // All records with these epochs are pruned together. Two such records conflict, so neither may be signed again. If only one of
+            // them stayed, it would look like a harmless repeat.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
     }
 
+    /// Removes the oldest blocks beyond the limit, and raises the floor to cover them.
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
+            // All records of this slot are pruned together. Two such records conflict, so neither may be signed again. If only one of
+            // them stayed, it would look like a harmless repeat.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }
@@ -265,8 +270,8 @@ impl SignedAttestation {
     }
 }
 
-/// Refuses numbers that no chain reaches.
-pub(crate) fn reachable(number: u64) -> Result<(), Refusal> {
+/// Refuses an epoch or a slot that is too large for any chain to reach.
+pub(crate) fn check_in_range(number: u64) -> Result<(), Refusal> {
     if number >= UNREACHABLE { Err(Refusal::NumberOutOfRange { number }) } else { Ok(()) }
 }
 

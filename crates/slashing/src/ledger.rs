@@ -26,7 +26,8 @@ pub use import::{Conflict, Imported, Strategy};
 ///    since unknown ones are refused.
 /// 2. Call [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
 /// 3. Release a signature of an attestation or a block only if a [`Permit`] grants its signing root. A successful check is no permit.
-/// 4. Pass what peers have seen of this node, and this process has not sent, to [`reconcile`](Ledger::reconcile).
+/// 4. Ask the peers which signatures they have seen from this node. Leave out the signatures that this process has sent, and pass the rest
+///    to [`reconcile`](Ledger::reconcile).
 ///
 /// # What the ledger promises
 ///
@@ -35,15 +36,16 @@ pub use import::{Conflict, Imported, Strategy};
 ///
 /// # Reopening
 ///
-/// After a failed write the ledger stays closed. The records may have reached the disk or not, and a later sync may not cover them (a
-/// kernel may drop dirty pages after a failed one). Reopening the store reads and syncs it again, which removes the doubt. The node does
-/// so before the next request:
+/// After a failed write the ledger stays closed, because it is unknown whether the records are on disk. A second sync does not help, since
+/// a kernel may drop unwritten pages when a sync fails. Reopening the store reads and syncs it again, which removes the doubt. The node
+/// does so before the next request:
 ///
-/// 1. Keep a copy of [`inherited`](Ledger::inherited), and drop the closed ledger, whose store may hold a lock.
+/// 1. Keep a copy of [`inherited`](Ledger::inherited). Drop the closed ledger, so that its store releases the file lock.
 /// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
-/// 3. In case the store is now an older copy, [`fast_forward`](Ledger::fast_forward) to all that this process has permitted or learned
-///    from peers, and repeat a promised handover.
-/// 4. Set the present and the slashed validators again, since neither is stored.
+/// 3. The store may now be an older copy. So call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted
+///    or learned from peers.
+/// 4. If the key shares had a last epoch, store that epoch again.
+/// 5. Call [`set_present`](Ledger::set_present) and [`set_slashed`](Ledger::set_slashed) again, because their values are not stored.
 #[derive(Debug)]
 pub struct Ledger<S> {
     store: S,
@@ -74,7 +76,9 @@ impl Inherited {
 }
 
 impl<S: Store> Ledger<S> {
-    /// Reads everything that the store keeps. These records count as [`Inherited`]. The present and the slashed validators are not set.
+    /// Opens a ledger by reading everything in the store. The stored records count as signatures of earlier processes ([`Inherited`]).
+    ///
+    /// The new ledger knows neither the current slot nor which validators are slashed. The caller has to set both.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -106,8 +110,10 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// Carries the inherited watermarks over to a ledger that this process has reopened. Otherwise this process's own signatures would
-    /// count as inherited from another process.
+    /// Restores the watermarks of other processes' signatures after this process has reopened the store.
+    ///
+    /// A freshly opened ledger attributes all stored records to other processes. That is wrong for the records that this process wrote
+    /// before the reopening. `inherited` comes from the closed ledger, and corrects that.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
@@ -133,9 +139,10 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Sets the current slot. From then on the ledger refuses a block after the next slot, and an attestation whose target is after the
-    /// epoch of the next slot. A node calls this before every request. Without a present the ledger sets no limit in time, as in
-    /// EIP-3076.
+    /// Tells the ledger the current slot. A node calls this before every request.
+    ///
+    /// The ledger then refuses blocks that are more than one slot ahead. It also refuses attestations whose target is later than the next
+    /// slot's epoch. Until the first call, the ledger has no such limit, as in EIP-3076.
     pub fn set_present(&mut self, present: Present) {
         self.present = Some(present);
     }
@@ -166,12 +173,11 @@ impl<S: Store> Ledger<S> {
         let mut refused = vec![];
         let mut batch = Batch::default();
         for item in request.items {
-            let verdict = self.judge(duty, &item);
             if self.slashed.contains(&item.key) {
                 refused.push((item.key, Refusal::ValidatorSlashed));
                 continue;
             }
-            match verdict {
+            match self.judge(duty, &item) {
                 Err(refusal) => refused.push((item.key, refusal)),
                 Ok(Novelty::Repeated) => granted.push(item),
                 Ok(Novelty::New) => {
@@ -267,30 +273,30 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Brings the ledger up to date with signatures that peers have seen and this process has not sent, in one durable commit. Returns the
-    /// validators whose inherited watermark is below `seen`, which means that another process has signed for them. Unknown validators are
-    /// ignored.
+    /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has the
+    /// highest signatures that peers have seen, without those that this process has sent. Unknown validators are ignored.
     ///
-    /// The floors of these validators rise. Messages that this process has permitted up to `seen` may conflict with the other process's
-    /// signatures, so they are never permitted again. The caller must stop using their permits.
+    /// A validator is certainly behind if `seen` is above everything that the ledger knows of other processes. That validator's floor is
+    /// raised. Messages that this process has permitted at or below `seen` may conflict with the other process's signatures. The ledger
+    /// never permits these messages again, and the caller must stop using their permits.
     ///
-    /// The result also lists validators whose inherited source is more than one epoch before the inherited target, although they are not
-    /// [certainly](Behind::is_certain) behind. An earlier call may have raised only their target, which would hide a missing attestation.
+    /// Returns the validators that are certainly behind, followed by those that are possibly behind. [`Behind::is_certain`] tells the two
+    /// groups apart.
     ///
     /// # Errors
     /// The store fails, or has failed before.
     pub fn reconcile(&mut self, seen: &[(GroupKey, Watermark)]) -> Result<Vec<Behind>, Error> {
         self.require_open()?;
-        let (behind, not_behind): (Vec<_>, Vec<_>) =
-            self.compare_with_inherited(seen).partition(Behind::is_certain);
+        let (behind, others): (Vec<_>, Vec<_>) = self.pair_with_inherited(seen).partition(Behind::is_certain);
         let mut batch = Batch::default();
-        for Behind { key, ledger, seen } in &behind {
+        for Behind { key, ledger: inherited, seen: seen_by_peers } in &behind {
             let Some(history) = self.histories.get(key) else { continue };
-            batch.floors.push((*key, history.watermark().raised_to(*seen).into()));
+            batch.floors.push((*key, history.watermark().raised_to(*seen_by_peers).into()));
             for record in history.records() {
-                let was_permitted_here = ledger.is_below(record.what);
-                let may_conflict = !seen.is_below(record.what);
-                if was_permitted_here && may_conflict {
+                // Every record above the inherited watermark comes from this process.
+                let was_permitted_here = inherited.is_below(record.what);
+                let is_above_other_process = seen_by_peers.is_below(record.what);
+                if was_permitted_here && !is_above_other_process {
                     // A second record without a signing root keeps the ledger from permitting this message again.
                     batch.records.push((*key, Record { signing_root: None, ..record }));
                 }
@@ -306,27 +312,33 @@ impl<S: Store> Ledger<S> {
         for validator in &behind {
             self.inherited.raise(validator.key, validator.seen);
         }
-        let possibly_behind = not_behind.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
+        // An earlier call may have raised a validator's target but not its source. The ledger then looks up to date, although it may
+        // lack an attestation. The sign of this case is a gap of more than one epoch between source and target.
+        let possibly_behind = others.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators whose `seen` watermark is above the watermark that this process inherited.
+    /// Returns the validators for which another process has signed something that the ledger does not know. `seen` has the highest
+    /// signatures of other processes, as peers report them.
+    ///
+    /// Unlike [`behind`](Ledger::behind), this ignores the records that this process has added, which could hide such a signature.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
-        self.compare_with_inherited(seen).filter(Behind::is_certain).collect()
+        self.pair_with_inherited(seen).filter(Behind::is_certain).collect()
     }
 
-    /// Pairs each known validator's `seen` watermark with the watermark that this process inherited.
-    fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
+    /// Pairs each watermark in `seen` with what the ledger knows of other processes' signatures for the same validator. Skips unknown
+    /// validators. The result includes validators that are up to date, so the caller has to test [`Behind::is_certain`].
+    fn pair_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
-        known.map(|&(key, seen)| Behind { key, ledger: self.inherited.of(&key), seen })
+        known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
     }
 
     /// Returns the validators whose `seen` watermark is above everything that the ledger has recorded.
     pub fn behind(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let mut behind = Vec::new();
-        for &(key, seen) in seen {
+        for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
-            let validator = Behind { key, ledger: history.watermark(), seen };
+            let validator = Behind { key, ledger: history.watermark(), seen: watermark };
             if validator.is_certain() {
                 behind.push(validator);
             }

@@ -15,7 +15,8 @@
 //! This crate never permits two signatures of one validator that are slashable together, whatever consensus, a leader, the beacon node or
 //! the clock do.
 //!
-//! Never here: a disk, a clock, keys, threads, the fork choice, or a way to make a [`Permit`] without a record in the store.
+//! This crate does no I/O itself: the caller supplies the [`Store`] and the current slot. The crate has no keys, no threads and no fork
+//! choice. It offers no way to make a [`Permit`] without a record in the store.
 //!
 //! Terms:
 //!

@@ -2,7 +2,7 @@
 
 use eth::{Epoch, Slot};
 
-use crate::{FormerSignatures, Refusal, Signable};
+use crate::{Refusal, Signable};
 
 /// The current slot, according to the wall clock.
 ///
@@ -17,15 +17,18 @@ pub struct Present {
 }
 
 impl Present {
-    /// Refuses a block or a target epoch beyond the next slot. The next slot is allowed because the peers' clocks may be slightly ahead.
+    /// Refuses a block that is later than the next slot, and an attestation whose target is later than the next slot's epoch. The next slot
+    /// is allowed because the peers' clocks may be slightly ahead.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
-        let limit = FormerSignatures::by(self.slot, self.slots_per_epoch);
-        let slot = match what {
-            Signable::Attestation { target, .. } if target > limit.last_target() => self.first_slot(target),
-            Signable::Block { slot } if slot > limit.last_slot() => slot,
-            _ => return Ok(()),
+        let next_slot = Slot(self.slot.0.saturating_add(1));
+        let (is_too_far_ahead, slot) = match what {
+            Signable::Attestation { target, .. } => {
+                let epoch_of_next_slot = Epoch(next_slot.0 / self.slots_per_epoch);
+                (target > epoch_of_next_slot, self.first_slot(target))
+            }
+            Signable::Block { slot } => (slot > next_slot, slot),
         };
-        Err(Refusal::BeyondPresent { slot, present: self.slot })
+        if is_too_far_ahead { Err(Refusal::BeyondPresent { slot, present: self.slot }) } else { Ok(()) }
     }
 
     fn first_slot(self, epoch: Epoch) -> Slot {

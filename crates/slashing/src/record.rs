@@ -68,9 +68,11 @@ pub struct Behind {
 }
 
 impl Behind {
-    /// Whether `seen` is above the ledger's watermark in its source, target or slot.
+    /// Whether the ledger certainly lacks a signature. That is so if the source, the target or the slot in `seen` is higher than in the
+    /// ledger.
     pub fn is_certain(&self) -> bool {
-        self.ledger.raised_to(self.seen) != self.ledger
+        let highest_of_both = self.ledger.raised_to(self.seen);
+        highest_of_both != self.ledger
     }
 }
 

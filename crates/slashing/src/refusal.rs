@@ -149,7 +149,10 @@ impl Refusal {
         "ledger_closed",
     ];
 
-    /// Returns the stable code of the reason, for metrics and logs.
+    /// Returns the code of the reason, for metrics and logs.
+    ///
+    /// Released codes never change, so some use older words than the variants. `watermark` stands for the floor, `turn_over` for expired
+    /// key shares, and `keys_watched` for the doppelganger check.
     pub fn code(&self) -> &'static str {
         match self {
             Refusal::UnknownValidator => "unknown_validator",

@@ -26,8 +26,12 @@ pub trait Store {
     /// this store again.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError>;
 
-    /// Stores the floors, and deletes the records below them: attestations with a lower target and no higher source, and blocks with a
-    /// lower slot. No duty waits during this call, so the store may also do other maintenance.
+    /// Stores each validator's floor, below which the ledger signs nothing, and deletes the records that the floor makes unnecessary.
+    ///
+    /// A block is deleted if its slot is below the floor's slot. An attestation is deleted if its target is below the floor's target and
+    /// its source is at most the floor's source.
+    ///
+    /// The caller makes this call only while no duty waits for the ledger. So the store may also do slow maintenance.
     ///
     /// # Errors
     /// The disk fails. The ledger is then closed as after a failed [`commit`](Store::commit).
@@ -43,20 +47,20 @@ pub struct Contents {
     pub validators: Vec<(GroupKey, Floor)>,
     /// Every record, in the order of their commits.
     pub records: Vec<(GroupKey, Record)>,
-    /// The promised handover, if there is one.
+    /// The stored last epoch of the key shares, after which new shares take over, if there is one.
     pub handover: Option<Handover>,
 }
 
 /// The changes of one commit. A floor in the batch replaces the validator's stored floor, and is never lower.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// New validators, without records and floor.
+    /// The validators to add. They start with an empty history.
     pub validators: Vec<GroupKey>,
     /// New floors of known validators.
     pub floors: Vec<(GroupKey, Floor)>,
     /// New records of known validators.
     pub records: Vec<(GroupKey, Record)>,
-    /// A handover that is promised or withdrawn.
+    /// Sets or removes the epoch after which the ledger refuses to sign. `None` leaves that epoch as it is.
     pub handover: Option<HandoverChange>,
 }
 

@@ -27,7 +27,7 @@ pub fn note_backup(data: &DataDirectory, lock_hash: Root, with_shares: &[Root]) 
 
 /// Whether the latest backup is known to have all of the node's key shares of this lock.
 pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
-    note_lists_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
+    file_lists_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
 }
 
 /// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the lock that
@@ -41,7 +41,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    match note_lists_lock(data, names::LAST_BACKUP, lock_hash) {
+    match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
             "The cluster has changed since the last backup of this node. Run `phalanx backup`, and keep the older backups too.",
@@ -52,13 +52,15 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
 
 /// Whether the node was restored from a backup of a different lock, and has since caught up to the lock `lock_hash`.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
-    data.node_state().is_restored() && note_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false)
+    // The restore records the backup's lock as the lock of the latest backup. A readable record of another lock shows a later switch.
+    let is_backup_of_other_lock = file_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false);
+    data.node_state().is_restored() && is_backup_of_other_lock
 }
 
-/// Whether the file `note` lists this lock's hash. Returns `None` if the file cannot be read.
-fn note_lists_lock(data: &DataDirectory, note: &str, lock_hash: Root) -> Option<bool> {
-    let note = cluster_files::read("note", &data.path(note), "", 1_024).ok()?;
-    Some(String::from_utf8_lossy(&note).split_whitespace().any(|hash| hash == lock_hash.to_string()))
+/// Whether the file with this name lists the lock's hash. Returns `None` if the file cannot be read.
+fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Option<bool> {
+    let content = cluster_files::read("note", &data.path(file_name), "", 1_024).ok()?;
+    Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
 /// Marks a node as restored. Also writes the marker of the doppelganger check, so that even a release without backups runs that check.

@@ -34,12 +34,15 @@ pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     })
 }
 
+/// Reads one list of validators. A missing file counts as an empty list.
 fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     const WHAT: &str = "list of slashed validators";
     if !ledger_setup::exists(path)? {
         return Ok(BTreeSet::new());
     }
-    let json = cluster_files::read(WHAT, path, "Delete the link", MAX_BYTES)?;
+    // The path exists. So if the read finds no file, the path is a broken symbolic link.
+    let advice_if_not_found = "Delete the link";
+    let json = cluster_files::read(WHAT, path, advice_if_not_found, MAX_BYTES)?;
     let damaged = |error| Error::Invalid {
         what: WHAT,
         path: path.to_owned(),

@@ -59,23 +59,34 @@ impl ChainFile {
     /// # Errors
     /// The chain is not built in, and the file is damaged or of another network.
     pub fn known(&self, network: Version) -> Result<Option<KnownChain>, Error> {
-        let stored = self.read(network);
-        let Some(built_in) = built_in(network) else { return stored };
-        let root = |chain: &KnownChain| chain.spec.genesis.genesis_validators_root;
-        let why = match stored {
-            Ok(None) => return Ok(Some(built_in)),
-            Ok(Some(stored)) if root(&stored) != root(&built_in) => return Ok(Some(stored)),
-            Ok(Some(stored)) => match built_in.admit(&stored.spec) {
-                Ok(()) => {
-                    return Ok(Some(KnownChain { settled: stored.settled.max(built_in.settled), ..stored }));
-                }
-                Err(difference) => difference.to_string(),
-            },
-            Err(error) => error.to_string(),
+        let read_result = self.read(network);
+        let Some(built_in_chain) = built_in(network) else { return read_result };
+        let stored = match read_result {
+            Ok(Some(stored)) => stored,
+            Ok(None) => return Ok(Some(built_in_chain)),
+            Err(error) => {
+                self.warn_that_ignored(&error.to_string());
+                return Ok(Some(built_in_chain));
+            }
         };
+        let is_test_chain = stored.spec.genesis.genesis_validators_root
+            != built_in_chain.spec.genesis.genesis_validators_root;
+        if is_test_chain {
+            return Ok(Some(stored));
+        }
+        if let Err(contradiction) = built_in_chain.admit(&stored.spec) {
+            self.warn_that_ignored(&contradiction.to_string());
+            return Ok(Some(built_in_chain));
+        }
+        // The forks are final up to the epoch `settled`. Both sources agree, so the later of their epochs holds.
+        let settled = stored.settled.max(built_in_chain.settled);
+        Ok(Some(KnownChain { settled, ..stored }))
+    }
+
+    /// Logs why the built-in constants are used instead of this file.
+    fn warn_that_ignored(&self, why: &str) {
         let path = self.path.display();
         tracing::warn!(topic = "app", %path, why, "the built-in constants of the network replace the stored ones");
-        Ok(Some(built_in))
     }
 
     fn read(&self, network: Version) -> Result<Option<KnownChain>, Error> {
@@ -107,10 +118,13 @@ impl ChainFile {
     /// The disk fails, and the constants are neither built in nor stored yet.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
-        match self.write(chain) {
-            Err(error) if is_built_in || self.path.exists() => warn_of_disk(&error),
-            written => written?,
+        let Err(error) = self.write(chain) else { return Ok(()) };
+        // A failed write is harmless if the next start finds the constants anyway.
+        let are_constants_available = is_built_in || self.path.exists();
+        if !are_constants_available {
+            return Err(error);
         }
+        warn_of_disk(&error);
         Ok(())
     }
 

@@ -29,8 +29,8 @@ pub struct StoredBoard {
     /// The board. Every statement that its methods return must be passed to [`StoredBoard::store`].
     pub board: Board,
     directory: PathBuf,
-    /// The names of the files that need not be read again, because the board has accepted them or refused them for good.
-    known: BTreeSet<String>,
+    /// The names of the files that are not read again. The board has either accepted their content, or will never accept it.
+    handled_files: BTreeSet<String>,
 }
 
 /// A lock on the directory of suggestions. Until it is dropped, no other process acts on a suggestion.
@@ -46,11 +46,12 @@ impl StoredBoard {
         let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.to_string() };
-        let ends = ends::read(data, &lock, &key)?;
+        let replacement_proofs = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
-        board.set_void(&ends);
+        // Before it loads any statement, the board must know the abandoned changes and the ceremony that has begun.
+        board.set_void(&replacement_proofs);
         board.set_ceremony(LockRotation::of(data).suggestion());
-        let mut stored = StoredBoard { board, directory, known: BTreeSet::new() };
+        let mut stored = StoredBoard { board, directory, handled_files: BTreeSet::new() };
         stored.refresh(now)?;
         Ok(stored)
     }
@@ -60,31 +61,55 @@ impl StoredBoard {
         &self.directory
     }
 
-    /// Loads the files that other processes have written since the last call. Returns whether there were any.
+    /// Loads the files that other processes have written since the last call. Returns whether any new file was handled. A file that has to
+    /// be retried later does not count.
     ///
     /// # Errors
     /// The directory or one of its files cannot be read. The readable files are loaded anyway.
     pub fn refresh(&mut self, now: u64) -> Result<bool, Error> {
-        let new: Vec<String> = self.files()?.into_iter().filter(|name| !self.known.contains(name)).collect();
+        let new_files: Vec<String> =
+            self.files()?.into_iter().filter(|name| !self.handled_files.contains(name)).collect();
+        let read_result = self.load_statements(&new_files, now);
+        self.load_markers(&new_files);
+        read_result?;
+        Ok(new_files.iter().any(|name| self.handled_files.contains(name)))
+    }
+
+    /// Adds the statements among these files to the board. If a file cannot be read, loads the others and then returns the error.
+    fn load_statements(&mut self, file_names: &[String], now: u64) -> Result<(), Error> {
         let mut statements = Vec::new();
-        let mut failure = None;
-        for name in new.iter().filter(|name| !name.ends_with(CONSENT) && !name.ends_with(DONE)) {
+        let mut read_result = Ok(());
+        for name in file_names {
+            let is_marker = name.ends_with(CONSENT) || name.ends_with(DONE);
+            if is_marker {
+                continue;
+            }
             match self.read(name) {
                 Ok(json) => statements.push((serde_json::from_slice::<Statement>(&json).ok(), name)),
-                Err(error) => failure = Some(error),
+                Err(error) => read_result = Err(error),
             }
         }
+        // The board needs a suggestion before its approvals, and the approvals before the signatures. The kinds sort in that order.
         statements.sort_by_key(|(statement, _)| statement.as_ref().map(Statement::kind));
-        for (statement, name) in statements {
-            // A damaged file is not read again, because a peer sends its statement again.
-            let must_retry = statement.is_some_and(|statement| self.add_or_postpone(statement, now));
-            if !must_retry {
-                self.known.insert(name.clone());
+        for (parsed, name) in statements {
+            let is_handled = match parsed {
+                Some(statement) => self.offer_to_board(statement, now),
+                // The file is damaged. A peer will send the statement, so the file need not be retried.
+                None => true,
+            };
+            if is_handled {
+                self.handled_files.insert(name.clone());
             }
         }
-        for name in &new {
+        read_result
+    }
+
+    /// Tells the board of the markers among these files. A marker says that the operator has approved a suggestion, or that the node
+    /// has carried one out.
+    fn load_markers(&mut self, file_names: &[String]) {
+        for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // If a peer has yet to send the suggestion again, its notes are read in a later call.
+            // The board lacks the suggestion until a peer sends it. A later call then reads the marker.
             if self.board.entry(id).is_none() {
                 continue;
             }
@@ -93,23 +118,21 @@ impl StoredBoard {
                 DONE => self.board.finish(id),
                 _ => continue,
             }
-            self.known.insert(name.clone());
+            self.handled_files.insert(name.clone());
         }
-        if let Some(error) = failure {
-            return Err(error);
-        }
-        Ok(new.iter().any(|name| self.known.contains(name)))
     }
 
-    /// Adds a stored statement to the board. Returns true if the board refuses the statement now but may accept it later, because its
-    /// suggestion or approvals are still missing, or because it is dated ahead of the clock.
-    fn add_or_postpone(&mut self, statement: Statement, now: u64) -> bool {
+    /// Tries to add a stored statement to the board. Returns true if the outcome is final, whether the board accepts or refuses the
+    /// statement. Returns false if the statement has to be offered again later.
+    fn offer_to_board(&mut self, statement: Statement, now: u64) -> bool {
         let is_dated_ahead =
             matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
         match self.board.take(statement, now) {
-            Ok(_) => false,
-            Err(Refusal::Unknown | Refusal::Misplaced) => true,
-            Err(_) => is_dated_ahead,
+            Ok(_) => true,
+            // The statement's suggestion or the approvals may still arrive.
+            Err(Refusal::Unknown | Refusal::Misplaced) => false,
+            // A suggestion from the future becomes valid when the clock reaches its time.
+            Err(_) => !is_dated_ahead,
         }
     }
 
@@ -154,8 +177,10 @@ impl StoredBoard {
         self.write(statement.id(), &format!("{kind}-{}.json", statement.operator), &statement.to_json())
     }
 
-    /// Stores the result of [`Board::approve`], with the partial signatures that the node releases once enough operators have approved. A
-    /// change that needs a ceremony has no such signatures.
+    /// Stores the operator's approval in two files. The consent file stays on this machine, and holds the operator's partial signatures
+    /// until enough operators have approved. The other file holds the statement from [`Board::approve`].
+    ///
+    /// `signatures` is empty if the change needs a ceremony.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -187,7 +212,7 @@ impl StoredBoard {
     pub fn drop_held_signatures(&mut self, id: Id) {
         let name = format!("{}.{CONSENT}", id.hex());
         self.board.drop_consent(id);
-        if self.known.remove(&name) {
+        if self.handled_files.remove(&name) {
             // If the removal fails, the next `refresh` finds the file again, and the caller retries.
             let _ = fs::remove_file(self.directory.join(name));
         }
@@ -202,32 +227,31 @@ impl StoredBoard {
         self.write(id, DONE, b"{}")
     }
 
-    /// Deletes the files of suggestions that expired long ago. The caller must hold the [`Claim`].
+    /// Deletes the files of suggestions that are not on the board and will not return to it. The caller must hold the [`Claim`].
     pub fn sweep(&mut self, now: u64) {
-        let expired = self.board.sweep(now);
-        // A slow clock can also keep a suggestion off the board. So its files stay until even the longest-lived suggestion would be over.
-        let is_old = |path: &Path| {
-            let written = path.metadata().and_then(|file| file.modified()).ok();
-            let written = written.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
-            written.is_some_and(|written| now > written.as_secs() + LIFETIME_S + AFTER_EXPIRY_S)
-        };
+        let just_expired = self.board.sweep(now);
         for name in self.files().unwrap_or_default() {
             let path = self.directory.join(&name);
             let Some((id, ending)) = parse_file_name(&name) else { continue };
             if self.board.entry(id).is_some() {
                 continue;
             }
-            if expired.contains(&id) || is_old(&path) || (ending == CONSENT && self.is_refused(id)) {
+            // A consent file holds partial signatures, so it is deleted as soon as its suggestion is known to be unusable.
+            let is_useless_consent = ending == CONSENT && self.has_handled_suggestion_file(id);
+            // A suggestion may be off the board only because the local clock is slow. So other files stay until they are very old.
+            if just_expired.contains(&id) || is_useless_consent || has_outlived_any_suggestion(&path, now) {
                 let _ = fs::remove_file(path);
-                self.known.remove(&name);
+                self.handled_files.remove(&name);
             }
         }
     }
 
-    /// Whether the board has refused this stored suggestion for good, for example because it expired while the node was off.
-    fn is_refused(&self, id: Id) -> bool {
+    /// Whether the file of this suggestion was read and will not be retried. If the board lacks the suggestion nevertheless, the board
+    /// has refused it for good.
+    fn has_handled_suggestion_file(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
-        self.known.range(prefix.clone()..).next().is_some_and(|name| name.starts_with(&prefix))
+        let first_candidate = self.handled_files.range(prefix.clone()..).next();
+        first_candidate.is_some_and(|name| name.starts_with(&prefix))
     }
 
     /// Returns the names of all files in the directory that belong to a suggestion.
@@ -246,7 +270,8 @@ impl StoredBoard {
     }
 
     fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
-        cluster_files::read("statement", &self.directory.join(name), "Approve again", STATEMENT_BYTES)
+        let advice_if_not_found = "Approve again";
+        cluster_files::read("statement", &self.directory.join(name), advice_if_not_found, STATEMENT_BYTES)
     }
 
     fn write(&mut self, id: Id, ending: &str, json: &[u8]) -> Result<(), Error> {
@@ -255,7 +280,7 @@ impl StoredBoard {
         let path = self.directory.join(&name);
         directory::replace_file(&path, json, 0o600)?;
         directory::give_to_owner_of_parent(&path);
-        self.known.insert(name);
+        self.handled_files.insert(name);
         Ok(())
     }
 
@@ -269,15 +294,24 @@ impl StoredBoard {
     }
 }
 
-/// Whether a file name may refer to an operator's consent or to its temporary file. Some file systems ignore case or normalise Unicode, so
-/// any spelling of the ending counts, and so does any name that is not ASCII.
+/// Whether the file is older than the longest time for which any suggestion is kept.
+fn has_outlived_any_suggestion(path: &Path, now: u64) -> bool {
+    let Ok(modified) = path.metadata().and_then(|file| file.modified()) else { return false };
+    let Ok(unix_time) = modified.duration_since(std::time::UNIX_EPOCH) else { return false };
+    now > unix_time.as_secs() + LIFETIME_S + AFTER_EXPIRY_S
+}
+
+/// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. In doubt, the answer is true.
+///
+/// Some file systems ignore case or normalise Unicode. So the name counts if it contains `consent.json` in any case, or if it is not ASCII.
 pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }
 
 /// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
 ///
-/// A confined node can write any statement, but cannot write a consent. So a suggestion counts only if a consent file has its hash.
+/// Statements are no evidence of that, because an intruder in the sandboxed node could write them. The sandbox forbids writing consent
+/// files, which only the operator's command creates. So a suggestion counts only if a consent file is named after the suggestion's hash.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
@@ -303,7 +337,11 @@ fn is_unexpired_ceremony(id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
     let Body::Suggestion(suggestion) = &statement.body else { return false };
-    statement.id() == id && now < suggestion.expires && matches!(suggestion.content.ceremony(), Ok(Some(_)))
+    // The ID is the hash of the statement, so this ties the file's content to the operator's consent.
+    let is_approved_suggestion = statement.id() == id;
+    let is_unexpired = now < suggestion.expires;
+    let needs_ceremony = || suggestion.content.ceremony().is_ok_and(|change| change.is_some());
+    is_approved_suggestion && is_unexpired && needs_ceremony()
 }
 
 /// Returns the paths in a directory, or none if the directory cannot be read.

@@ -70,7 +70,7 @@ impl Clock {
         self.offset_ns.fetch_add(by_ns.min(self.behind_ns()).max(0), Ordering::Relaxed);
     }
 
-    /// Returns how far wall time is ahead, in nanoseconds.
+    /// Returns how far this clock is behind wall time, in nanoseconds. The result is negative if this clock is ahead.
     pub fn behind_ns(&self) -> i64 {
         self.wall_ns().saturating_sub(self.now().0)
     }

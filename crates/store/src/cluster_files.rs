@@ -67,19 +67,21 @@ impl Membership {
     /// even with [`MembershipConfig::no_verify`].
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
-        let key = load_key(&config.private_key_file);
-        let marker = match &key {
-            Ok(key) if !config.no_verify => {
-                Some(VerifiedMarker::new(&config.data, key, &json, !config.wallets_verified))
-            }
-            _ => None,
-        };
+        // An error in the key is returned only further down, so that errors in the lock are reported first.
+        let key_result = load_key(&config.private_key_file);
+        let with_wallets = !config.wallets_verified;
+        let mut marker = None;
+        if let Ok(node_key) = &key_result
+            && !config.no_verify
+        {
+            marker = Some(VerifiedMarker::new(&config.data, node_key, &json, with_wallets));
+        }
         drop(json);
         // If an earlier start has verified exactly this lock file, the slow checks are skipped.
         let was_verified = marker.as_ref().is_some_and(VerifiedMarker::exists);
-        let keys = if was_verified { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
+        let validator_keys = if was_verified { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
         require_safe_threshold(&lock, config.data.lock())?;
-        let key = key?;
+        let key = key_result?;
         let share = own_share(&lock, &key, config)?;
         Ok(Membership {
             lock: Arc::new(lock),
@@ -87,7 +89,7 @@ impl Membership {
             me: PeerIndex(share.number() - 1),
             share,
             lock_file: config.data.lock().to_owned(),
-            keys: Arc::new(keys),
+            keys: Arc::new(validator_keys),
             marker: if was_verified { None } else { marker },
         })
     }
@@ -117,17 +119,22 @@ impl Membership {
 /// A start would refuse the lock, or the key cannot be read.
 pub(crate) fn verify_ahead(
     config: &MembershipConfig,
-    (next, path): (&Lock, &Path),
+    next: &Lock,
+    path: &Path,
     directory: &Path,
 ) -> Result<(), Error> {
-    let config = &MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
     let key = load_key(&config.private_key_file)?;
     let with_wallets = !config.wallets_verified;
     let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), with_wallets);
     if !marker.exists() {
-        let is_wanted =
-            |check: &Check| !config.no_verify && (with_wallets || *check != Check::WalletSignatures);
-        let checks = Vec::from_iter(Check::ALL.into_iter().filter(is_wanted));
+        let mut checks = Vec::from(Check::ALL);
+        if config.wallets_verified {
+            checks.retain(|check| *check != Check::WalletSignatures);
+        }
+        // With `--no-verify`, the lock's keys are still decoded, but nothing else is checked and no marker is written.
+        if config.no_verify {
+            checks.clear();
+        }
         let verified =
             next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
         verified.map_err(|error| invalid("next cluster lock", path, error))?;
@@ -136,20 +143,24 @@ pub(crate) fn verify_ahead(
         }
     }
     require_safe_threshold(next, path)?;
-    own_share(next, &key, config).map(drop)
+    let config_of_next_lock =
+        MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
+    own_share(next, &key, &config_of_next_lock).map(drop)
 }
 
-/// Refuses a lock whose threshold is below the quorum or above the number of operators. This check runs even if the operator skips the
-/// other checks of the lock.
+/// Refuses a lock whose threshold is below the quorum or above the number of operators. Also refuses a lock with more than 255 operators.
+/// This check runs even if the operator skips the other checks of the lock.
 fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     let threshold = lock.definition.threshold as usize;
     let operators = lock.definition.operators.len();
     let quorum = qbft::minimum_threshold(operators);
-    // Below the quorum, two sets of signers may share no honest node, so both could complete conflicting signatures.
+    // Below the quorum, two sets of signers may have no honest node in common. Each set could then complete one of two conflicting
+    // signatures.
     if threshold < quorum {
         return Err(Error::UnsafeThreshold { threshold, quorum, operators });
     }
-    if threshold > operators || operators > u8::MAX.into() {
+    let has_too_many_operators = operators > u8::MAX.into();
+    if threshold > operators || has_too_many_operators {
         let why = format!("it wants {threshold} of {operators} operators to sign. Get an intact copy");
         return Err(invalid("cluster lock", path, why));
     }
@@ -173,17 +184,20 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     configured.collect()
 }
 
-/// Verifies everything in the lock except its builder registrations, unless the operator skips the checks.
+/// Verifies the lock, unless the operator skips the checks, and returns the validators' keys.
+///
+/// The builder registrations are left out, because they are verified later. The wallets' signatures are left out if they were verified
+/// already.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
         return key_table(lock, config.data.lock());
     }
-    let is_wanted = |check: &Check| match check {
-        Check::WalletSignatures => !config.wallets_verified,
-        check => *check != Check::Registrations,
-    };
-    let checks: Vec<Check> = Check::ALL.into_iter().filter(is_wanted).collect();
+    let mut checks = Vec::from(Check::ALL);
+    checks.retain(|check| *check != Check::Registrations);
+    if config.wallets_verified {
+        checks.retain(|check| *check != Check::WalletSignatures);
+    }
     verified_key_table(lock, &checks, config.data.lock())
 }
 

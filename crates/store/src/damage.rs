@@ -1,7 +1,7 @@
 //! Finds damaged files that a node would ignore at its start, so that checks and backups can report them.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::de::IgnoredAny;
 
@@ -12,39 +12,42 @@ use crate::{DataDirectory, cluster_files, fees, names};
 const MAX_BYTES: usize = 16 << 20;
 
 /// Returns a message for each damaged or unreadable file that the node would ignore at its start.
-pub fn passed_over(data: &DataDirectory, overrides: &Path) -> Vec<String> {
-    let fees =
-        fees::read(overrides).err().map(|error| format!("changed fee recipients do not count: {error}"));
-    let mut found = Vec::from_iter(fees);
-    for Row { name, shape, loss: consequence, .. } in names::TABLE.iter().filter(|row| !row.loss.is_empty()) {
-        let place = data.path(name);
-        let is_directory = *shape == Shape::Directory;
-        let paths = match fs::read_dir(&place) {
-            Ok(inside) => inside
-                .flatten()
-                .map(|entry| entry.path())
-                .filter(|path| path.extension() == Some("json".as_ref()))
-                .collect(),
-            Err(_) => vec![place],
-        };
-        let is_sound = |bytes: Vec<u8>| {
-            // The only directories that are checked are those of exits.
-            if is_directory {
-                serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok()
-            } else {
-                serde_json::from_slice::<IgnoredAny>(&bytes).is_ok()
-            }
-        };
-        for path in paths {
+pub fn find_damaged_files(data: &DataDirectory, overrides: &Path) -> Vec<String> {
+    let mut messages = Vec::new();
+    if let Err(error) = fees::read(overrides) {
+        messages.push(format!("changed fee recipients do not count: {error}"));
+    }
+    for Row { name, shape, loss: consequence, .. } in names::TABLE {
+        // The table names a consequence only for the files whose damage has to be reported.
+        if consequence.is_empty() {
+            continue;
+        }
+        for path in files_at(data.path(name)) {
             // A file that no longer exists is not reported, because a running node may have just deleted it.
-            let is_usable = cluster_files::read("the file", &path, "", MAX_BYTES).is_ok_and(is_sound);
-            if !is_usable && path.exists() {
-                found.push(format!(
+            if !is_intact(&path, *shape) && path.exists() {
+                messages.push(format!(
                     "{} is damaged or cannot be read, so {consequence}. Put a copy back, or delete it",
                     path.display()
                 ));
             }
         }
     }
-    found
+    messages
+}
+
+/// Returns the JSON files in a directory. If the path is no readable directory, returns the path itself.
+fn files_at(path: PathBuf) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(&path) else { return vec![path] };
+    let paths = entries.flatten().map(|entry| entry.path());
+    paths.filter(|file| file.extension() == Some("json".as_ref())).collect()
+}
+
+/// Whether the file can be read and parsed. `shape` tells whether the file is listed in the table itself, or lies in a listed directory.
+fn is_intact(path: &Path, shape: Shape) -> bool {
+    let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
+    match shape {
+        // The only directories that are checked are those of exits.
+        Shape::Directory => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
+        Shape::File => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
+    }
 }

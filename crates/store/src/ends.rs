@@ -1,4 +1,5 @@
-//! The file with the proofs that a node's cluster locks have ended. It survives a change of the lock, and is part of backups.
+//! The file with the proofs that a node's cluster locks were replaced by changes. The file survives a change of the lock, and is part of
+//! backups.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,13 +9,14 @@ use cluster::{Artefact, Lock, NodeKey};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The file by which release 0.3.0 marks a change as void, in the directory of its abandoned ceremony.
+/// The name of the marker by which release 0.3.0 records that the cluster has abandoned a change. The marker lies in the archived directory
+/// of that change's ceremony.
 const VOID: &str = "void";
 
 /// The maximum size of the file of ends. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Reads what the node knows about the ends of its present and former locks. A missing file gives no ends.
+/// Reads the node's proofs that its present or former locks were replaced. If the file is missing, the node has no proofs.
 ///
 /// # Errors
 /// The file is there and cannot be read.
@@ -22,9 +24,12 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
     let path = data.path(names::ENDS);
     let mut json = Vec::new();
     if ledger_setup::exists(&path)? {
-        json = cluster_files::read("the ends of cluster locks", &path, "Delete the link", MAX_BYTES)?;
+        // The path exists. So if the read finds no file, the path is a broken symbolic link.
+        let advice_if_not_found = "Delete the link";
+        json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
     }
     let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json);
+    // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
     for (id, directory) in abandoned(data) {
         if directory.join(VOID).exists() {
             ends.void(id);
@@ -35,16 +40,19 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
 
 /// Returns the ceremonies that the node has given up, each with the directory that keeps its files.
 pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
-    let entries = fs::read_dir(data.path(names::FORMER_LOCKS)).into_iter().flatten().flatten();
-    let with_id = |kept: PathBuf| {
-        let text = fs::read_to_string(kept.join(names::SUGGESTION)).ok()?;
+    // A directory or an entry that cannot be read is skipped.
+    let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
+    let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
+    // The archive also holds former locks. Only the directory of an abandoned ceremony has a file that names a suggestion.
+    let with_id = |directory: PathBuf| {
+        let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);
-        Some((id, kept))
+        Some((id, directory))
     };
     entries.map(|entry| entry.path()).filter_map(with_id)
 }
 
-/// Writes the ends of the node's locks to their file.
+/// Writes the node's proofs that its locks were replaced.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -55,8 +63,11 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the file of ends for a new data directory whose lock replaces `replaced`. With that file, the new node recognises peers that
-/// still have the old key shares, and can pass on the proof of their end. `earlier` is the operator's old directory, if it has one.
+/// Returns the file of proofs for a new data directory, whose lock replaces the lock `replaced`. `earlier` is the operator's old data
+/// directory, if there is one.
+///
+/// The file lists the replaced lock. So the new node recognises a peer that still runs that lock, and can pass on the proof that the lock
+/// was replaced.
 pub fn of_successor(replaced: &Lock, key: &NodeKey, earlier: Option<&DataDirectory>) -> Artefact {
     // A read error is ignored, because it must not keep the new key shares from being stored.
     let known = earlier.and_then(|data| read(data, replaced, key).ok());
@@ -64,24 +75,29 @@ pub fn of_successor(replaced: &Lock, key: &NodeKey, earlier: Option<&DataDirecto
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
 }
 
-/// Also marks the void changes in the way of release 0.3.0, so that they stay void after a downgrade.
+/// Writes a marker file for each abandoned change. Release 0.3.0 reads only these markers, so the changes stay abandoned after a downgrade.
 ///
 /// # Errors
 /// A note cannot be written.
 pub fn note_void_for_older_releases(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     for id in ends.void_changes() {
-        let known = abandoned(data).find(|(abandoned, _)| abandoned == id).map(|(_, kept)| kept);
+        let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);
         // A restored node lacks the abandoned ceremony's directory, so a new directory is made for the marker.
-        let kept =
-            known.unwrap_or_else(|| data.path(names::FORMER_LOCKS).join(format!("abandoned-{id}-void")));
-        if kept.join(VOID).exists() {
+        let ceremony_directory =
+            existing.unwrap_or_else(|| data.path(names::FORMER_LOCKS).join(format!("abandoned-{id}-void")));
+        if ceremony_directory.join(VOID).exists() {
             continue;
         }
-        fs::create_dir_all(&kept).map_err(|cause| Error::Write { path: kept.clone(), cause })?;
+        fs::create_dir_all(&ceremony_directory)
+            .map_err(|cause| Error::Write { path: ceremony_directory.clone(), cause })?;
         directory::give_to_owner_of_parent(&data.path(names::FORMER_LOCKS));
-        directory::give_to_owner_of_parent(&kept);
-        directory::replace_file(&kept.join(names::SUGGESTION), id.0.to_string().as_bytes(), 0o644)?;
-        directory::replace_file(&kept.join(VOID), &[], 0o644)?;
+        directory::give_to_owner_of_parent(&ceremony_directory);
+        directory::replace_file(
+            &ceremony_directory.join(names::SUGGESTION),
+            id.0.to_string().as_bytes(),
+            0o644,
+        )?;
+        directory::replace_file(&ceremony_directory.join(VOID), &[], 0o644)?;
     }
     Ok(())
 }
@@ -102,9 +118,9 @@ mod tests {
         for _ in 0..2 {
             note_void_for_older_releases(&data, &ends).expect("it is noted");
         }
-        let kept = place.path().join("former-locks/abandoned-07070707-void");
-        assert_eq!(abandoned(&data).collect::<Vec<_>>(), [(id, kept.clone())]);
-        assert!(kept.join("void").exists() && !data.path(names::ENDS).exists());
+        let ceremony_directory = place.path().join("former-locks/abandoned-07070707-void");
+        assert_eq!(abandoned(&data).collect::<Vec<_>>(), [(id, ceremony_directory.clone())]);
+        assert!(ceremony_directory.join("void").exists() && !data.path(names::ENDS).exists());
         assert_eq!(known().void_changes(), ends.void_changes());
     }
 }

@@ -137,7 +137,7 @@ pub enum Error {
     Unmarkable {
         /// The path of the ledger.
         path: PathBuf,
-        /// The declared history.
+        /// The system's error that keeps the history's file from being renamed. The rename is what marks the history as imported.
         declaration: PathBuf,
         /// Why the history cannot be marked as imported.
         cause: io::Error,
@@ -199,7 +199,7 @@ pub enum Error {
     LedgerControl {
         /// The ledger.
         ledger: PathBuf,
-        /// Hash of the lock whose key shares sign with it.
+        /// The hash of the cluster lock to which the ledger should belong.
         lock: eth::Root,
         /// The cause, and what to do.
         reason: String,

@@ -1,4 +1,4 @@
-//! The file with the record of who has got signatures of exits. It informs the operator, and no signature depends on it.
+//! The file that records who has received signatures of exits. The file only informs the operator. No decision to sign depends on it.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -15,7 +15,7 @@ const WHAT: &str = "the record of exits";
 /// Two tasks of a node write the file, and neither may undo what the other has added.
 static WRITING: Mutex<()> = Mutex::new(());
 
-/// The record that is beside this ledger. A missing file stands for an empty record.
+/// Reads the record of exits from the data directory. A missing file counts as an empty record.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.
@@ -23,7 +23,7 @@ pub fn read(data: &DataDirectory) -> Result<ExitRecord, Error> {
     read_file(&data.path(names::EXIT_RECORD))
 }
 
-/// The same for a file anywhere.
+/// Reads a record of exits from this path. A missing file counts as an empty record.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.
@@ -37,7 +37,7 @@ pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
     serde_json::from_slice(&json).map_err(damaged)
 }
 
-/// Adds to the record that is beside this ledger.
+/// Adds entries to the record of exits in the data directory.
 ///
 /// # Errors
 /// The file cannot be written, or is damaged. A damaged file stays as it is.

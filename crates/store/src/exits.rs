@@ -18,7 +18,8 @@ const MAX_BYTES: u64 = 4_096;
 /// The file extension of a note that the operator has dropped an exit.
 const DROPPED: &str = "dropped";
 
-/// Replaces the epoch in the name of a note that drops all exits of a validator.
+/// An empty marker file, named after a validator and an epoch, records a dropped exit. If the exits of all epochs are dropped, the name has
+/// this word in place of the epoch.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -68,9 +69,10 @@ impl ExitStore {
         exits
     }
 
-    /// Returns the stored exits with their validators' keys. Skips files that are damaged or misnamed.
+    /// Lists the stored exits, each with its validator's key. Skips files that are unreadable, damaged or misnamed.
     pub fn by_validator(&self) -> Vec<(GroupKey, SignedVoluntaryExit)> {
-        let paths = fs::read_dir(&self.directory).into_iter().flatten().flatten().map(|entry| entry.path());
+        let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
+        let paths = entries.filter_map(Result::ok).map(|entry| entry.path());
         let stored = |path: PathBuf| {
             let (key, _) = path.file_name()?.to_str()?.split_once('-')?;
             let key = GroupKey(key.parse().ok()?);
@@ -86,7 +88,7 @@ impl ExitStore {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
             let exit = SignedVoluntaryExit { message, signature: partial.signature };
-            if let Err(error) = self.sign_anew(key, exit) {
+            if let Err(error) = self.store_newly_signed(key, exit) {
                 tracing::error!(
                     topic = "exit", %key, %error,
                     "cannot store the partial exit: this node will forget it when it stops. Sign it again after a \
@@ -163,14 +165,16 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Whether a complete exit must not be published because the operator has dropped it. If so, also writes a note with the exit's epoch,
-    /// because release 0.3.0 reads only that kind of note.
+    /// Returns whether the operator has dropped this complete exit, so that it must not be published.
+    ///
+    /// This call may write a file. If the exit is dropped only by the marker that covers all epochs, a marker for this epoch is added.
+    /// Release 0.3.0 reads only such markers, and must not publish the exit after a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         if !self.is_dropped(key, epoch) {
             return false;
         }
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // An error is ignored, because this release obeys the note for any epoch. The next call retries the write.
+            // An error is ignored, because this release also reads the marker that covers all epochs. The next call retries the write.
             let _ = self.note_dropped(key, epoch);
         }
         true
@@ -188,7 +192,8 @@ impl ExitStore {
     ///
     /// # Errors
     /// The exit's file cannot be written.
-    pub fn sign_anew(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
+    pub fn store_newly_signed(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
+        // The new signature overrides the operator's earlier decision to drop this exit.
         self.want_again(key, exit.message.epoch);
         self.write(key, exit)
     }
@@ -204,7 +209,8 @@ impl ExitStore {
         directory::sync_directory(&successor.notes())
     }
 
-    /// Returns the directory with the notes of dropped exits, which is always that of the partial exits.
+    /// Returns the directory with the markers of dropped exits. The stores of partial and of complete exits both keep their markers in the
+    /// directory of partial exits.
     fn notes(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }

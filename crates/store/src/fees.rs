@@ -43,7 +43,8 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Seconds by which the clocks of two operators may differ.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// Returns the latest timestamp that an operator with a correct clock can have signed by now.
+/// Returns the highest timestamp that a registration may have at present. That is the current time plus the tolerance for other operators'
+/// clocks.
 pub fn latest_time() -> u64 {
     unix_now() + CLOCK_TOLERANCE_S
 }
@@ -101,20 +102,22 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 /// # Errors
 /// The file cannot be read or written.
 pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result<(), Error> {
-    let added: BTreeSet<_> = registrations.iter().map(|registration| registration.message.pubkey).collect();
-    let (mut replaced, mut all): (Vec<_>, Vec<_>) =
-        read(path)?.into_iter().partition(|known| added.contains(&known.message.pubkey));
+    let affected_validators: BTreeSet<_> =
+        registrations.iter().map(|registration| registration.message.pubkey).collect();
+    let (mut stored_of_affected, unaffected): (Vec<_>, Vec<_>) =
+        read(path)?.into_iter().partition(|stored| affected_validators.contains(&stored.message.pubkey));
     let now = unix_now();
-    replaced.retain(|known| known.message.timestamp <= now + CLOCK_TOLERANCE_S);
-    // The new registrations come first, so that they win over stored registrations with the same timestamp. The caller has verified them.
-    let (due, pending): (Vec<_>, Vec<_>) = registrations
-        .iter()
-        .copied()
-        .chain(replaced)
-        .partition(|registration| registration.message.timestamp <= now);
-    all.extend(newest(due).into_values().chain(newest(pending).into_values()));
-    all.sort_by_key(|registration| (registration.message.pubkey, registration.message.timestamp));
-    directory::replace_file(path, &to_json(all), 0o644)
+    stored_of_affected.retain(|stored| stored.message.timestamp <= now + CLOCK_TOLERANCE_S);
+    // The new registrations come first, so that they win over stored registrations with the same timestamp. The caller has verified
+    // them.
+    let candidates = registrations.iter().copied().chain(stored_of_affected);
+    let (due, future): (Vec<_>, Vec<_>) =
+        candidates.partition(|registration| registration.message.timestamp <= now);
+    let mut content = unaffected;
+    content.extend(newest(due).into_values());
+    content.extend(newest(future).into_values());
+    content.sort_by_key(|registration| (registration.message.pubkey, registration.message.timestamp));
+    directory::replace_file(path, &to_json(content), 0o644)
 }
 
 /// Returns the JSON of a file with these registrations.
@@ -140,17 +143,22 @@ pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     lock.validators.iter().map(of_validator).collect()
 }
 
-/// Returns the gas limit in the lock's registrations if it is only a default, because the cluster's definition names no gas limit.
-pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
+/// Returns the default gas limit that was put into the lock's registrations. Returns `None` if the operators chose a gas limit in the
+/// cluster's definition.
+pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     let registration = lock.validators.first()?.builder_registration?;
-    if lock.definition.target_gas_limit != 0 {
+    // A definition without a gas limit has zero in this field.
+    let is_chosen = lock.definition.target_gas_limit != 0;
+    if is_chosen {
         return None;
     }
     Some(registration.message.gas_limit)
 }
 
-/// The changed fee recipients that a node has last used. They are not signed, so they serve only to detect that a file of registrations
-/// lacks a change.
+/// The fee recipients that the node used most recently, for the validators whose recipient was changed after the cluster's creation.
+///
+/// These values have no signatures, so they never decide whom a block pays. They only reveal that the file of signed registrations is
+/// outdated.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
     /// Each validator's fee recipient, with the recipients that it had shortly before.
@@ -159,11 +167,12 @@ pub struct LastPaid {
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the changed fee recipients that the node has last used.
+/// Reads the fee recipients that the node used most recently, and the time at which the node stored them. Only validators whose recipient
+/// was changed are listed.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     let path = former::path(data);
-    let noted = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
-    LastPaid { validators: former::read(&path), noted }
+    let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
+    LastPaid { validators: former::read(&path), noted: written_at }
 }
 
 /// Returns the newest registration of each validator. If two have the same timestamp, the first wins.
@@ -214,16 +223,24 @@ pub fn effective(
     registrations: Vec<SignedValidatorRegistration>,
     time: u64,
 ) -> Effective {
-    let in_lock = in_lock(lock);
+    let lock_registrations = in_lock(lock);
     let mut effective = Effective::default();
     let mut candidates = Vec::new();
     for registration in registrations {
         let key = GroupKey(registration.message.pubkey);
-        match in_lock.get(&key) {
-            None => effective.problems.push(format!("{key} is no validator of this cluster")),
-            Some(known) if registration.message.timestamp <= known.timestamp => {}
-            Some(_) if registration.message.timestamp > time => effective.early.push(registration),
-            Some(_) => candidates.push(registration),
+        let Some(lock_registration) = lock_registrations.get(&key) else {
+            effective.problems.push(format!("{key} is no validator of this cluster"));
+            continue;
+        };
+        let is_superseded_by_lock = registration.message.timestamp <= lock_registration.timestamp;
+        if is_superseded_by_lock {
+            continue;
+        }
+        let is_dated_in_future = registration.message.timestamp > time;
+        if is_dated_in_future {
+            effective.early.push(registration);
+        } else {
+            candidates.push(registration);
         }
     }
     let to_verify = |registration: &SignedValidatorRegistration| Verify {

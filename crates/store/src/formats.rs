@@ -79,11 +79,11 @@ impl Format {
 
     /// Guesses a file's format from the keywords in it.
     pub fn of(file: &[u8]) -> Option<Format> {
-        // Dropping zero bytes makes the keywords match in UTF-16 too. Dropping line breaks and backslashes does so for wrapped or quoted
-        // text.
-        let begin: Vec<u8> =
-            file.iter().take(SEARCHED_BYTES).filter(|byte| !b"\0\r\n\\".contains(byte)).copied().collect();
-        let text = String::from_utf8_lossy(&begin);
+        // These bytes can interrupt a keyword: zero bytes in UTF-16, line breaks in wrapped text, and backslashes in quoted text.
+        const IGNORED_BYTES: &[u8] = b"\0\r\n\\";
+        let head: Vec<u8> =
+            file.iter().take(SEARCHED_BYTES).filter(|byte| !IGNORED_BYTES.contains(byte)).copied().collect();
+        let text = String::from_utf8_lossy(&head);
         let has_all_words = |group: &&[&str]| group.iter().all(|word| text.contains(word));
         Format::ALL.into_iter().find(|format| format.words.iter().any(has_all_words))
     }
@@ -101,29 +101,29 @@ impl Format {
     /// # Errors
     /// A message that says what the file seems to be and what is wrong with it. One damaged document fails the whole file.
     pub fn read<T>(self, file: &[u8], parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<Vec<T>, String> {
-        let problem = match parse(file) {
+        let single_document_error = match parse(file) {
             Ok(only) => return Ok(vec![only]),
-            Err(problem) => problem,
+            Err(error) => error,
         };
         let Some(documents) = self.documents(file) else {
-            // For a list, the error from `parse` says only that a single document was expected. A more useful message replaces it.
-            let problem = match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
-                Ok(_) => "its list is empty, or has an entry that is no document".to_owned(),
-                Err(why) if file.trim_ascii_start().starts_with(b"[") => why.to_string(),
-                Err(_) => problem,
-            };
+            let problem = list_error(file).unwrap_or(single_document_error);
             return Err(self.describe_problem(file, &problem));
         };
-        let read = |(document, number): (&String, usize)| {
-            let entry = if documents.len() > 1 {
-                format!("entry {number} of {}: ", documents.len())
-            } else {
-                String::new()
-            };
-            parse(document.as_bytes())
-                .map_err(|problem| entry + &self.describe_problem(document.as_bytes(), &problem))
-        };
-        documents.iter().zip(1..).map(read).collect()
+        let mut parsed = Vec::new();
+        for (document, number) in documents.iter().zip(1_usize..) {
+            match parse(document.as_bytes()) {
+                Ok(value) => parsed.push(value),
+                Err(error) => {
+                    let prefix = if documents.len() > 1 {
+                        format!("entry {number} of {}: ", documents.len())
+                    } else {
+                        String::new()
+                    };
+                    return Err(prefix + &self.describe_problem(document.as_bytes(), &error));
+                }
+            }
+        }
+        Ok(parsed)
     }
 
     /// Extracts the JSON documents from a file. Returns `None` if there is no document, or if part of the file may have been lost.
@@ -133,13 +133,14 @@ impl Format {
         if found.is_empty() { None } else { Some(found) }
     }
 
-    /// Appends the JSON documents in `text` to `found`, skipping any prose around them. Returns `None` if a document seems to be damaged.
-    fn extract_documents(self, text: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
+    /// Appends the JSON documents in `text` to `found`, skipping any prose around them. Returns `None` if a document seems to be damaged,
+    /// or is nested more than `levels_left` levels deep.
+    fn extract_documents(self, text: &str, levels_left: usize, found: &mut Vec<String>) -> Option<()> {
         // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // Missing closing braces are added only to signed documents, whose signature reveals any other loss. A signing history or an
-        // unclosed list could have lost entries unnoticed.
+        // Pasted text often lacks its last braces, but may then lack more. Adding the braces is safe only for a signed document, because
+        // any other loss makes its signature invalid. A signing history could have lost entries unnoticed.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {
@@ -156,58 +157,79 @@ impl Format {
             }
             let Some(begin) = begin else { return Some(()) };
             let mut values = serde_json::Deserializer::from_str(&rest[begin..]).into_iter::<&RawValue>();
-            self.unwrap(values.next()?.ok()?.get(), depth, found)?;
+            let json = values.next()?.ok()?;
+            self.collect_from_value(json.get(), levels_left, found)?;
             rest = &rest[begin + values.byte_offset()..];
         }
     }
 
-    /// Appends the documents in a JSON value to `found`, looking inside lists, quoted strings and wrapper objects.
-    fn unwrap(self, json: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
+    /// Appends the documents in a JSON value to `found`, looking inside lists, quoted strings and wrapper objects. Returns `None` if the
+    /// value contains something that is no document, or is nested more than `levels_left` levels deep.
+    fn collect_from_value(self, json: &str, levels_left: usize, found: &mut Vec<String>) -> Option<()> {
         if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
-            return items.iter().try_for_each(|item| self.unwrap(item.get(), depth.checked_sub(1)?, found));
+            return items.iter().try_for_each(|item| {
+                self.collect_from_value(item.get(), levels_left.checked_sub(1)?, found)
+            });
         }
         if let Ok(quoted) = serde_json::from_str::<String>(json) {
             let before = found.len();
-            self.extract_documents(&quoted, depth.checked_sub(1)?, found)?;
+            self.extract_documents(&quoted, levels_left.checked_sub(1)?, found)?;
             return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // The Beacon API wraps its responses in a field `data`. But a signing history has a field `data` of its own, which is no wrapper.
-        let is_own_field = self == Format::HISTORY && fields.len() != 1;
+        // The Beacon API wraps its responses in a field `data`. A signing history also has a field `data`, but with other fields beside
+        // it.
+        let has_other_fields = fields.len() != 1;
+        let is_own_field = self == Format::HISTORY && has_other_fields;
         let data = if is_own_field { None } else { fields.get("data") };
         match data.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
-            Some(inner) => self.unwrap(inner.get(), depth.checked_sub(1)?, found)?,
+            Some(inner) => self.collect_from_value(inner.get(), levels_left.checked_sub(1)?, found)?,
             None => found.push(json.to_owned()),
         }
         Some(())
     }
 
     /// Turns an error of the JSON parser into a message for the user.
-    fn describe_problem(self, file: &[u8], problem: &str) -> String {
+    fn describe_problem(self, file: &[u8], parser_error: &str) -> String {
         if Format::of(file) != Some(self) {
             // "Missing field" is left out, because it says nothing useful about a file of another format.
-            let why = if problem.contains("missing field") { String::new() } else { format!(": {problem}") };
+            let detail = if parser_error.contains("missing field") {
+                String::new()
+            } else {
+                format!(": {parser_error}")
+            };
             return Format::mistaken(file, &[self])
-                .unwrap_or_else(|| format!("it is not {}{why}", self.name));
+                .unwrap_or_else(|| format!("it is not {}{detail}", self.name));
         }
-        let (what, place) = problem.rsplit_once(" at line ").unwrap_or((problem, ""));
-        let what = if what.contains("EOF while parsing") {
+        let (cause, position) = parser_error.rsplit_once(" at line ").unwrap_or((parser_error, ""));
+        let damage = if cause.contains("EOF while parsing") {
             "its end is cut off".to_owned()
-        } else if let Some(field) = field_at(file, place) {
-            format!("its {field} is damaged: {what}")
+        } else if let Some(field) = field_at(file, position) {
+            format!("its {field} is damaged: {cause}")
         } else {
-            problem.to_owned()
+            parser_error.to_owned()
         };
-        format!("it seems to be {}, but {what}. Get the whole file again", self.name)
+        format!("it seems to be {}, but {damage}. Get the whole file again", self.name)
     }
 }
 
-/// Returns the offset at which the first JSON object begins, or a list or quoted string that may contain objects.
+/// Explains why a file that is a JSON list gives no documents. Returns `None` if the file does not look like a list.
+fn list_error(file: &[u8]) -> Option<String> {
+    let Err(error) = cluster::text::from_json::<Vec<IgnoredAny>>(file) else {
+        return Some("its list is empty, or has an entry that is no document".to_owned());
+    };
+    let begins_like_list = file.trim_ascii_start().starts_with(b"[");
+    if begins_like_list { Some(error.to_string()) } else { None }
+}
+
+/// Returns the offset of the first JSON value in the text that may contain a document.
 fn find_json_start(text: &str) -> Option<usize> {
+    // An object, a list of objects, a list of strings, a quoted object, and a quoted list.
+    const STARTS: [&str; 5] = ["{", "[{", "[\"", "\"{", "\"["];
     for (offset, _) in text.match_indices(['{', '[', '"']) {
         let first_characters: String =
             text[offset..].chars().filter(|letter| *letter != ' ').take(2).collect();
-        if ["{", "[{", "[\"", "\"{", "\"["].iter().any(|start| first_characters.starts_with(start)) {
+        if STARTS.iter().any(|start| first_characters.starts_with(start)) {
             return Some(offset);
         }
     }

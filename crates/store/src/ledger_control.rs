@@ -33,8 +33,10 @@ pub struct LedgerControl {
     pub lock_hash: Root,
     /// The chain's epoch clock. It is needed only if the node is stopped, because a running node uses its own clock.
     pub clock: Option<EpochClock>,
-    /// Whether the operator confirms that the node runs nowhere. Without this, only a running node may promise a last epoch. The ledger
-    /// file could be a copy, and a promise in a copy would not stop the real node.
+    /// Whether the operator confirms that the node is not running on any machine.
+    ///
+    /// Without this confirmation, a last epoch is stored only through a running node. The ledger file could be a copy, and a last epoch in
+    /// a copy would not stop the real node from signing.
     pub is_node_stopped: bool,
 }
 
@@ -42,7 +44,7 @@ impl LedgerControl {
     /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later.
     ///
     /// # Errors
-    /// The ledger has already promised a handover, or cannot be reached (see the fields of [`LedgerControl`]).
+    /// The ledger already has a last epoch, or cannot be reached (see the fields of [`LedgerControl`]).
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -50,11 +52,13 @@ impl LedgerControl {
         }
     }
 
-    /// Makes the ledger durably promise to refuse everything after the epoch `last`. If the ledger has already permitted something in a
-    /// later epoch, it promises nothing, and the inner error is that epoch.
+    /// Makes the ledger durably refuse everything after the epoch `last`.
+    ///
+    /// Returns `Ok(Ok(()))` if that limit is stored. Returns `Ok(Err(epoch))` if the ledger has already permitted something in the later
+    /// `epoch`. No limit is stored then.
     ///
     /// # Errors
-    /// The ledger cannot be reached or written. The promise may have been stored anyway, and repeating the call is safe.
+    /// The ledger cannot be reached or written. The limit may have been stored anyway, and repeating the call is safe.
     pub async fn promise_handover(&self, last: Epoch) -> Result<Result<(), Epoch>, Error> {
         match self.execute(Command::Promise(last)).await? {
             Reply::Done => Ok(Ok(())),
@@ -63,10 +67,11 @@ impl LedgerControl {
         }
     }
 
-    /// Withdraws the ledger's promise of a last epoch, if there is one. Call this only if the ceremony has made no new key shares.
+    /// Removes the ledger's last epoch, if there is one, so that the key shares do not expire. Call this only if the ceremony has made no
+    /// new key shares.
     ///
     /// # Errors
-    /// The ledger cannot be reached or written. The promise may still stand; repeat the call.
+    /// The ledger cannot be reached or written. The last epoch may still be stored, so repeat the call.
     pub async fn release(&self) -> Result<(), Error> {
         match self.execute(Command::Release).await? {
             Reply::Done => Ok(()),
@@ -74,11 +79,12 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that the ledger has promised no handover. A missing ledger has promised none.
+    /// Checks that no earlier ceremony has given the ledger's key shares a last epoch. A missing ledger passes the check.
+    ///
+    /// Key shares with a last epoch belong to an outdated cluster lock, which must not be the basis of another change.
     ///
     /// # Errors
-    /// The ledger cannot be reached, or has promised a handover. In the second case its cluster lock is outdated, and must not be the basis
-    /// of another change.
+    /// The ledger cannot be reached, or has a last epoch.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());
@@ -89,10 +95,13 @@ impl LedgerControl {
         }
     }
 
-    /// Whether a node has the ledger open and answers for it.
+    /// Whether a node listens on the ledger's control socket. A node that listens but fails to reply counts as running.
     pub async fn is_node_running(&self) -> bool {
         let socket = server::socket_path(self.data.ledger());
-        !matches!(codec::request(&socket, self.lock_hash, Command::Unchanged).await, Ok(None))
+        // This command changes nothing, so it serves as a ping.
+        let reply = codec::request(&socket, self.lock_hash, Command::Unchanged).await;
+        let does_nobody_listen = matches!(reply, Ok(None));
+        !does_nobody_listen
     }
 
     /// Sends the command to the running node, or executes it on the ledger file if no node listens.
@@ -109,8 +118,8 @@ impl LedgerControl {
         reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
     }
 
-    /// Executes the command directly on the ledger file. This fails if a node runs without a control socket, because it has locked the
-    /// file.
+    /// Executes the command directly on the ledger file. A running node locks that file, so the call fails if a node runs without a control
+    /// socket.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
         if let Some(refusal) =
@@ -126,28 +135,33 @@ impl LedgerControl {
         }
         let ledger_error = |cause| Error::LedgerRules { path: self.data.ledger().to_owned(), cause };
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
-        let is_promised = |last| ledger.handover().is_some_and(|handover| handover.last_epoch <= last);
-        let needs_real_ledger = match command {
+        // The file could be a copy of a ledger whose node still runs elsewhere. Some commands are unsafe on a copy.
+        let is_unsafe_on_copy = match command {
+            // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            Command::Promise(last) => !is_promised(last),
+            // A new last epoch in the copy would not stop the real node.
+            Command::Promise(last_epoch) => {
+                ledger.handover().is_none_or(|stored| stored.last_epoch > last_epoch)
+            }
             Command::Unchanged | Command::Release => false,
         };
-        // The file could be a copy of a ledger whose node still runs. That node would keep signing past a promise that only the copy has.
-        if needs_real_ledger && !self.is_node_stopped {
+        if is_unsafe_on_copy && !self.is_node_stopped {
             return Err(self.error(
                 "no node answers here, and the file could be a copy, whose promise would not bind the node. Run this command \
                  on the machine of the running node, or add --node-is-stopped if the node runs nowhere"
                     .to_owned(),
             ));
         }
-        match &self.clock {
-            Some(clock) => handover::execute(&mut ledger, command, clock).map_err(ledger_error),
-            None if command == Command::Unchanged => Ok(handover::require_no_promise(&ledger)),
-            None => Err(self.error(
-                "only its node knows the epochs of this chain, and the node is not running. Start it"
-                    .to_owned(),
-            )),
+        if let Some(clock) = &self.clock {
+            return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
         }
+        // Only the check that the ledger has no last epoch works without a clock.
+        if command == Command::Unchanged {
+            return Ok(handover::require_no_promise(&ledger));
+        }
+        Err(self.error(
+            "only its node knows the epochs of this chain, and the node is not running. Start it".to_owned(),
+        ))
     }
 
     fn unexpected(&self, reply: Reply) -> Error {

@@ -72,7 +72,10 @@ impl NodePaths {
         NodePaths { data: data.clone(), keystores }
     }
 
-    /// Checks that the node can replace its lock, ledger and keystores. A node must not promise a handover that it cannot carry out.
+    /// Checks that the node will be able to replace its lock, ledger and keystores at a switch. Call this before a ceremony makes the old
+    /// key shares expire.
+    ///
+    /// The check writes files: it rewrites the lock with its own content, and creates a trial file among the keystores.
     ///
     /// # Errors
     /// One of these files cannot be replaced, or the keystores are laid out for another program.
@@ -98,14 +101,16 @@ impl NodePaths {
             );
             return Err(Error::Setting { flag: "--slashing-ledger-file", why });
         }
-        let is_own_layout = |(path, key): (&Path, Option<PublicKeyBytes>)| {
-            let is_named =
+        // The switch puts new keystores at the top of the directory. There they would hide keystores in a validator client's
+        // subdirectories. So all present keystores must be named `keystore-*`, lie at the top, and state their public key.
+        let has_phalanx_layout = |(path, public_key): (&Path, Option<PublicKeyBytes>)| {
+            let has_usual_name =
                 path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"keystore-"));
-            key.is_some() && is_named && path.parent() == Some(&self.keystores)
+            let is_at_top = path.parent() == Some(&self.keystores);
+            public_key.is_some() && has_usual_name && is_at_top
         };
-        // New keystores at the top of the directory would hide those in a validator client's subdirectories.
         let (keystores, _) = KeystoreDirectory::read(&self.keystores, None)?;
-        if !keystores.declared().all(is_own_layout) {
+        if !keystores.declared().all(has_phalanx_layout) {
             let why = format!(
                 "{} is laid out for another program, so the node does not change it. Name the directory with the \
                  keystore-N.json files of the ceremony, or change the cluster with `phalanx edit`",
@@ -120,7 +125,7 @@ impl NodePaths {
 }
 
 impl LockRotation {
-    /// Returns the directory of the next lock inside this data directory.
+    /// Returns a handle for the next lock's directory inside this data directory. Nothing is read or created.
     pub fn of(data: &DataDirectory) -> LockRotation {
         LockRotation { directory: data.path(names::NEXT) }
     }
@@ -140,7 +145,8 @@ impl LockRotation {
         self.directory.join(OUTPUT)
     }
 
-    /// Returns where an operator puts another operator's copy of the new lock, if its node has missed the end of the ceremony.
+    /// Returns the path to which the operator can copy the new lock by hand. That is needed if this node has missed the end of the
+    /// ceremony.
     pub fn finished_lock(&self) -> PathBuf {
         self.directory.join(names::FINISHED_LOCK)
     }
@@ -159,16 +165,12 @@ impl LockRotation {
     ///
     /// # Errors
     /// The node is carrying out a change.
-    pub fn require_none(&self) -> Result<(), Error> {
-        let why = |id| {
-            format!(
-                "this node is carrying out suggestion {id}. Wait until that has ended: `phalanx status` shows how far it is"
-            )
-        };
-        if let Some(id) = self.suggestion() {
-            return Err(Error::Setting { flag: "--data-dir", why: why(id) });
-        }
-        Ok(())
+    pub fn require_no_change_under_way(&self) -> Result<(), Error> {
+        let Some(id) = self.suggestion() else { return Ok(()) };
+        let why = format!(
+            "this node is carrying out suggestion {id}. Wait until that has ended: `phalanx status` shows how far it is"
+        );
+        Err(Error::Setting { flag: "--data-dir", why })
     }
 
     /// Notes that the ceremony of a suggestion begins.
@@ -201,10 +203,11 @@ impl LockRotation {
         next: &NodeFiles<'_>,
         addresses: Option<&[u8]>,
     ) -> Result<(), Error> {
-        self.require_none()?;
+        self.require_no_change_under_way()?;
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // The lock's hash stands in for a suggestion's ID. No suggestion has that ID, so the node reports no change.
+        // The directory has to name a suggestion, but this lock comes from a parcel. So the lock's hash stands in for the suggestion's ID.
+        // The board has no suggestion with that ID, so the node signs no report about it.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -215,7 +218,7 @@ impl LockRotation {
         sync_parent(&self.directory)
     }
 
-    /// Whether the next lock is [marked as recovered](Succession::mark_recovered).
+    /// Whether the next lock comes from a backup or a parcel (see [`LockRotation::mark_recovered`]).
     pub(crate) fn is_recovered(&self) -> bool {
         self.directory.join(RECOVERED).exists()
     }
@@ -270,14 +273,15 @@ impl LockRotation {
         Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
     }
 
-    /// Reads the next lock, and verifies it as the node's start would. Returns `None` if there is no next lock. The first call takes
-    /// seconds for thousands of validators.
+    /// Reads the next lock, and verifies it with the checks that a starting node runs. Returns `None` if there is no next lock.
+    ///
+    /// The verification takes seconds for thousands of validators. A marker file records its success, so later calls are fast.
     ///
     /// # Errors
-    /// The lock is damaged, or a start would refuse it.
+    /// The lock is damaged, or fails a check.
     pub fn verified_next_lock(&self, config: &MembershipConfig) -> Result<Option<NextLock>, Error> {
         let Some(next) = self.next_lock()? else { return Ok(None) };
-        cluster_files::verify_ahead(config, (&next.lock, &self.output().join(names::LOCK)), &self.directory)?;
+        cluster_files::verify_ahead(config, &next.lock, &self.output().join(names::LOCK), &self.directory)?;
         Ok(Some(next))
     }
 
@@ -312,6 +316,8 @@ pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
 /// The file cannot be read.
 pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     let history = ledger_setup::read_history(history)?;
+    // For new key shares, the ceremony writes a placeholder attestation whose target is the old shares' last epoch. A ceremony that
+    // only adds validators writes no attestation.
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     Ok(votes.map(|vote| vote.target_epoch).max())
 }

@@ -40,7 +40,8 @@ table! {
     pub CONFIGURATION = "phalanx.toml": Lock, File, SetUp, Copied(1), Stays, Closed;
     /// The settings with which the node last started.
     pub LAST_START = "last-start.toml": Lock, File, Node, Copied(1), Stays, Closed;
-    /// In a restored directory: the files that the settings had named outside the data directory, each under the name of its flag.
+    /// The directory into which a restore puts files from outside the data directory. The backed-up node's flags pointed to these files.
+    /// Each file is named after its flag.
     pub NAMED_FILES = "named-files": Lock, Directory, SetUp, Built(1), Stays, Closed;
     /// The directory with the suggested changes of the cluster.
     pub CHANGES = "changes": Ledger, Directory, Both, Omitted, Removed, Parts;
@@ -48,14 +49,14 @@ table! {
     pub NEXT = ".phalanx.next": Ledger, Directory, Both, Built(2), Replaced, Closed;
     /// The epoch at which the node's new key shares begin. The file exists until the node first starts with them.
     pub FIRST_EPOCH = "first-epoch.json": Ledger, File, Both, Omitted, Replaced, Delete;
-    /// The addresses of operators that have joined or got another position.
+    /// The addresses of the operators that are new to the cluster, or whose position in the lock has changed.
     pub PEER_ADDRESSES = "peer-addresses.json": Ledger, File, Node, Copied(1), Brought, Read,
         damaged: "the node lacks the addresses of operators that have joined";
     /// The addresses that the node has learned from its connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json": Ledger, File, Node, Omitted, Stays, Write;
     /// The directory with former locks, their ledgers and, for a time, their keystores.
     pub FORMER_LOCKS = "former-locks": Ledger, Directory, Both, Omitted, Replaced, Parts;
-    /// The operators' reports that this node's locks have ended.
+    /// The operators' signed reports which prove that a lock of this node was replaced.
     pub ENDS = "lock-ends.json": Ledger, File, Both, Copied(3), Replaced, Write,
         damaged: "the node cannot tell former nodes that their key shares have ended";
     /// Marks that the operator has left the cluster.
@@ -68,7 +69,7 @@ table! {
     pub RAN_CONFINED = "ran-confined": Ledger, File, Node, Omitted, Stays, Closed;
     /// Marks that the ledger began after Charon, and may still lack what Charon signed.
     pub AFTER_CHARON = "after-charon": Ledger, File, Both, Copied(1), Stays, Delete;
-    /// Marks that doppelganger protection is not over.
+    /// Exists while the doppelganger check runs. That check watches the chain for another client that signs with the validators' keys.
     pub KEYS_WATCHED = "keys-watched": Ledger, File, Both, Rebuilt, Replaced, Delete;
     /// Marks that the node was restored from a backup, and that the precautions of its start are not over.
     pub(crate) RESTORED = "restored": Ledger, File, Both, Rebuilt, Replaced, Delete;
@@ -81,10 +82,10 @@ table! {
     /// The public recovery keys of this node's backups.
     pub RECOVERY_KEYS = "recovery-keys.json": Ledger, File, Commands, Built(3), Stays, Read,
         damaged: "earlier backups do not restore after the next change of the cluster";
-    /// The hash of the present key shares, and the last epoch of the shares before them.
+    /// Records when the present key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
     pub SHARES_BEGIN = "shares-begin": Ledger, File, Node, Copied(3), Replaced, Read;
-    /// The directory with a restored node's recovery secret, and with a parcel and lock that the operator has supplied. It exists until the
-    /// node has the cluster's present lock.
+    /// The directory with a restored node's recovery secret. The directory also holds the parcel and the lock from `restore --parcel`, if
+    /// any. The node deletes the directory once it runs the cluster's present lock.
     pub RECOVERY = "recovery": Ledger, Directory, Both, Built(3), Stays, Closed;
     /// The directory with the parcels of this node and of its peers.
     pub PARCELS = "parcels": Ledger, Directory, Node, Omitted, Stays, Write;
@@ -103,7 +104,7 @@ table! {
     /// The record of who has received signatures of exits.
     pub EXIT_RECORD = "exit-record.json": Ledger, File, Both, Copied(6), Stays, Write,
         damaged: "commands do not tell who has exit files";
-    /// The secret with which this operator's command reads the signatures for exit files.
+    /// The secret key with which this operator's command decrypts the other operators' signatures for exit files.
     pub EXIT_FILES_KEY = "exit-files-key": Ledger, File, Commands, Omitted, Stays, Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
     pub(crate) SELECTIONS = "selections": Ledger, Directory, Node, Omitted, Replaced, Write;
@@ -128,7 +129,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with the deposits that are still to be made, if the deposit files beside the lock include deposits that were made already.
+/// The directory with the deposits that are still to be made. The directory exists only if the deposit files beside the lock also contain
+/// deposits that were made already.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -148,7 +150,7 @@ pub const NEWCOMER: &str = "newcomer.json";
 /// The lock of a running cluster, as it was before the newcomer joined.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
-/// Where an operator puts another operator's copy of the new lock, if its node has missed the end of a ceremony.
+/// The file to which the operator can copy the new lock by hand, if this node has missed the end of a ceremony.
 pub const FINISHED_LOCK: &str = "finished-lock.json";
 
 /// The invitation of a newcomer that the node serves. The file is in the directory of suggestions.
@@ -157,16 +159,16 @@ pub const INVITATION: &str = "invitation.json";
 /// The inputs of a key ceremony that is not over.
 pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 
-/// The inputs of a change of the cluster that is not over.
+/// The journal of an unfinished ceremony that changes a cluster. The journal holds the ceremony's inputs.
 pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 
 /// The hash of the suggestion that is being carried out. The file is in the directory of the next lock.
 pub const SUGGESTION: &str = "suggestion";
 
-/// The temporary directory inside a directory that is being written, if a rename cannot replace that directory.
+/// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
 pub(crate) const DRAFT: &str = ".phalanx.draft";
 
-// Inside the directories of the table, and drafts.
+// Temporary files, and files that lie inside the directories of the table.
 
 /// The secret recovery key of the restored backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
@@ -188,10 +190,10 @@ pub const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 /// The suffix that SQLite appends to the ledger's name for its write-ahead log.
 pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 
-/// The suffix that is appended to the ledger's name for the running node's control socket.
+/// The path of a running node's control socket is the ledger's path with this suffix.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
-/// The suffix that is appended to the ledger's name for a declared signing history, if the lock's directory is read-only.
+/// If the lock's directory is read-only, a declared signing history is stored at the ledger's path with this suffix.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
 /// The suffix that marks a declared signing history as imported into the ledger.

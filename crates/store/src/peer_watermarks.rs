@@ -32,13 +32,14 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// Since when the node has listened without a break, in nanoseconds since genesis. Earlier releases lack this field.
+    /// The time since which the node has been running and recording its peers' signatures, in nanoseconds since genesis. Earlier releases
+    /// lack this field.
     #[serde(default)]
     since_ns: i64,
     /// When the file was written, in nanoseconds since genesis. Earlier releases lack this field.
     #[serde(default)]
     until_ns: i64,
-    /// Since when each peer has reached the node without a break. Earlier releases lack this field.
+    /// For each peer, the time since which its messages have arrived at this node without a gap. Earlier releases lack this field.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }
@@ -79,18 +80,20 @@ impl WatermarkFile {
             let share = next.share_index(&operators.get(usize::from(peer.0))?.public_key).ok()?;
             Some(PeerIndex(share.number() - 1))
         };
-        let PeerMemory { seen, since, linked, until } = memory(content);
-        let seen = seen.into_iter().filter_map(|(peer, marks)| Some((new_position(peer)?, marks))).collect();
+        let old = to_memory(content);
+        let seen =
+            old.seen.into_iter().filter_map(|(peer, marks)| Some((new_position(peer)?, marks))).collect();
         let linked =
-            linked.into_iter().filter_map(|(peer, since)| Some((new_position(peer)?, since))).collect();
+            old.linked.into_iter().filter_map(|(peer, time)| Some((new_position(peer)?, time))).collect();
+        let renumbered = PeerMemory { seen, since: old.since, linked, until: old.until };
         // An error is ignored. Without the file, the node merely cannot tell its peers that their ledgers are old.
-        let _ = WatermarkFile::of(data, next.lock_hash).write(&PeerMemory { seen, since, linked, until });
+        let _ = WatermarkFile::of(data, next.lock_hash).write(&renumbered);
     }
 
     /// Reads the file. The result is empty if it cannot be read or belongs to another cluster.
     pub fn load(&self) -> PeerMemory {
         match self.read() {
-            Ok(content) if content.lock_hash == self.lock_hash => memory(content),
+            Ok(content) if content.lock_hash == self.lock_hash => to_memory(content),
             Ok(_) => PeerMemory::default(),
             Err(why) => {
                 let path = self.path.display();
@@ -104,7 +107,7 @@ impl WatermarkFile {
     }
 
     fn read(&self) -> Result<Content, String> {
-        let nothing = self.content(&PeerMemory::default());
+        let nothing = self.to_file_content(&PeerMemory::default());
         let length = match fs::metadata(&self.path) {
             Ok(metadata) => metadata.len(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(nothing),
@@ -119,7 +122,7 @@ impl WatermarkFile {
 
     /// Replaces the file.
     pub(crate) fn write(&self, memory: &PeerMemory) -> Result<(), Error> {
-        let json = serde_json::to_vec(&self.content(memory)).expect("marks always make JSON");
+        let json = serde_json::to_vec(&self.to_file_content(memory)).expect("marks always make JSON");
         let draft = self.path.with_file_name(names::PEER_WATERMARKS_DRAFT);
         let write = || {
             fs::write(&draft, &json)?;
@@ -128,18 +131,21 @@ impl WatermarkFile {
         write().or_else(|cause| crate::directory::overwrite_instead(&self.path, &json, cause))
     }
 
-    fn content(&self, memory: &PeerMemory) -> Content {
-        let mark = |(key, mark): (&GroupKey, &Watermark)| Mark {
+    /// Converts the watermarks to the form in which the file stores them.
+    fn to_file_content(&self, memory: &PeerMemory) -> Content {
+        let to_stored = |(key, watermark): (&GroupKey, &Watermark)| Mark {
             key: key.0,
-            source: mark.vote.map(|vote| vote.source),
-            target: mark.vote.map(|vote| vote.target),
-            block: mark.block,
+            source: watermark.vote.map(|vote| vote.source),
+            target: watermark.vote.map(|vote| vote.target),
+            block: watermark.block,
         };
-        let peers = memory.seen.iter();
-        let peers = peers.map(|(peer, marks)| Peer { peer: peer.0, seen: marks.iter().map(mark).collect() });
+        let mut peers = Vec::new();
+        for (peer, watermarks) in &memory.seen {
+            peers.push(Peer { peer: peer.0, seen: watermarks.iter().map(to_stored).collect() });
+        }
         Content {
             lock_hash: self.lock_hash,
-            peers: peers.collect(),
+            peers,
             since_ns: memory.since.0,
             until_ns: memory.until.0,
             linked_since_ns: memory.linked.iter().map(|(peer, since)| (peer.0, since.0)).collect(),
@@ -169,14 +175,16 @@ impl WatermarkFile {
     }
 }
 
-fn memory(content: Content) -> PeerMemory {
-    let mark = |Mark { key, source, target, block }: Mark| {
+/// Converts the file's content to the form that the engine uses.
+fn to_memory(content: Content) -> PeerMemory {
+    let to_watermark = |Mark { key, source, target, block }: Mark| {
         let vote = source.zip(target).map(|(source, target)| AttestationEpochs { source, target });
         (GroupKey(key), Watermark { vote, block })
     };
-    let peers = content.peers.into_iter();
-    let seen: PeerWatermarks =
-        peers.map(|peer| (PeerIndex(peer.peer), peer.seen.into_iter().map(mark).collect())).collect();
+    let mut seen = PeerWatermarks::new();
+    for Peer { peer: position, seen: marks } in content.peers {
+        seen.insert(PeerIndex(position), marks.into_iter().map(to_watermark).collect());
+    }
     let linked = content.linked_since_ns.into_iter().map(|(peer, ns)| (PeerIndex(peer), Time(ns))).collect();
     PeerMemory { seen, since: Time(content.since_ns), linked, until: Time(content.until_ns) }
 }

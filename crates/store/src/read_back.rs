@@ -72,8 +72,9 @@ fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     }
 }
 
-/// Starts the store again and again until it finds exactly these sets, since the writer of the last start may still be at work.
-fn restart_finding(
+/// Opens the store, and asserts that it returns exactly the `expected` sets. Retries for up to a minute, because the previous store may
+/// still be writing.
+fn reopen_and_assert_sets(
     data: &DataDirectory,
     codec: &Codec,
     now: Epoch,
@@ -81,29 +82,36 @@ fn restart_finding(
 ) -> SelectionStore {
     let texts =
         |sets: &[(PeerIndex, PartialSet)]| sets.iter().map(|set| format!("{set:?}")).collect::<BTreeSet<_>>();
-    let (expected, limit) = (texts(expected), Instant::now() + Duration::from_secs(60));
+    let expected_texts = texts(expected);
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let (store, found) = SelectionStore::open(data, codec, now);
-        let found = texts(&found);
-        if found == expected {
+        let found_texts = texts(&found);
+        if found_texts == expected_texts {
             return store;
         }
-        assert!(Instant::now() < limit, "epoch {now}: {:?}", found.symmetric_difference(&expected).next());
+        assert!(
+            Instant::now() < deadline,
+            "epoch {now}: {:?}",
+            found_texts.symmetric_difference(&expected_texts).next()
+        );
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn selections_of_every_kind_node_and_seat_come_back_after_each_restart_until_their_epoch_is_over() {
+fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
     let place = tempfile::tempdir().expect("a directory");
     let node = cluster::NodeKey::from_bytes(&[7; 32]).expect("a key").public_key();
-    let (data, codec) = (DataDirectory::at(place.path()), Codec::new(vec![node; 4], Arc::new(spec())));
+    let data = DataDirectory::at(place.path());
+    let codec = Codec::new(vec![node; 4], Arc::new(spec()));
     let mut stored: Vec<(PeerIndex, PartialSet)> = Vec::new();
-    // The second process adds to the files of the first. Proofs come up to two epochs ahead.
+    // Each pair is one run of the node: the current epoch, and the slots for which that run stores proofs. An epoch has eight slots. The
+    // second run adds to the files of the first run.
     for (now, slots) in [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])] {
         let now = Epoch(now);
         stored.retain(|(_, set)| spec().epoch_of(set.duty.slot) >= now);
-        let store = restart_finding(&data, &codec, now, &stored);
+        let store = reopen_and_assert_sets(&data, &codec, now, &stored);
         let duties = slots.iter().flat_map(|slot| DutyKind::ALL.map(|kind| Duty::new(Slot(*slot), kind)));
         for (duty, peer) in duties.flat_map(|duty| [0, 3].map(|peer| (duty, peer))) {
             for set in selections(duty, peer) {
@@ -111,7 +119,7 @@ fn selections_of_every_kind_node_and_seat_come_back_after_each_restart_until_the
                 stored.push((PeerIndex(peer), set));
             }
         }
-        restart_finding(&data, &codec, now, &stored);
+        reopen_and_assert_sets(&data, &codec, now, &stored);
     }
 }
 

@@ -34,14 +34,16 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
 /// Returns the generation of `lock`, using the node's record of when its present key shares began.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
-    generation_by(&note.unwrap_or_default(), lock)
+    parse_generation(&note.unwrap_or_default(), lock)
 }
 
 /// Returns the generation of `lock`, given the content of the file [`names::SHARES_BEGIN`].
-pub fn generation_by(note: &[u8], lock: &Lock) -> Generation {
-    let note = String::from_utf8_lossy(note);
-    let epoch = note.strip_prefix(&lock.shares_hash().to_string()).and_then(|rest| rest.trim().parse().ok());
-    Generation::of(lock, epoch.map(Epoch))
+pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
+    // The file has the hash of key shares, followed by the last epoch of the previous shares. A file about other shares is ignored.
+    let text = String::from_utf8_lossy(content);
+    let after_hash = text.strip_prefix(&lock.shares_hash().to_string());
+    let last_old_epoch = after_hash.and_then(|number| number.trim().parse().ok());
+    Generation::of(lock, last_old_epoch.map(Epoch))
 }
 
 #[cfg(test)]

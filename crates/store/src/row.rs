@@ -17,7 +17,8 @@ pub struct Row {
     pub switch: Switch,
     /// What a confined node may do with the file.
     pub access: Access,
-    /// The consequence if the node ignores this JSON file because it is damaged. Empty if checks need not report the damage.
+    /// What the node loses if this JSON file is damaged. `phalanx check` and backups print this text when they find such damage. An empty
+    /// text means that the file is not checked.
     pub loss: &'static str,
 }
 
@@ -44,7 +45,8 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// The set-up, a restore or the operator. The node changes the file only when it switches locks, so the file may be read-only.
+    /// The file is written before the node runs: by the cluster's set-up, by a restore or by the operator. A running node does not write
+    /// the file, except in a switch of locks. So the file may be read-only.
     SetUp,
     /// The node.
     Node,
@@ -61,9 +63,10 @@ pub enum Backup {
     Omitted,
     /// The file is copied unchanged, if it exists.
     Copied(u64),
-    /// The backup selects or generates the file's content.
+    /// The backup has special code for this file, and does not simply copy it. The number is the first version of the backup format that
+    /// includes the file.
     Built(u64),
-    /// Backups omit the file, and the restore creates it anew.
+    /// The file is not in the backup. A restore writes a fresh file.
     Rebuilt,
 }
 
@@ -72,7 +75,7 @@ pub enum Backup {
 pub enum Switch {
     /// The file stays as it is.
     Stays,
-    /// The file is replaced by the file of the same name in the next lock's directory, if there is one.
+    /// If the next lock's directory has a file of this name, the switch moves that file into the node's directory.
     Brought,
     /// The file is deleted.
     Removed,
@@ -80,7 +83,7 @@ pub enum Switch {
     Replaced,
 }
 
-/// What a confined node may do with a file, or with the files in a directory. An intruder in the node can do the same.
+/// What a node in its sandbox may do with a file, or with the files in a directory. An intruder in that node can do the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// The node has no access.
@@ -91,6 +94,6 @@ pub enum Access {
     Delete,
     /// The node may read, write and delete the file.
     Write,
-    /// The access differs between the files in the directory.
+    /// The entry is a directory whose files have different access rights.
     Parts,
 }

@@ -27,10 +27,10 @@ use crate::names;
 const MAX_BYTES: u64 = 16 << 20;
 
 /// The most sets of proofs that may be queued for the disk. Further sets are dropped.
-const WAITING: usize = 1_024;
+const MAX_QUEUED_SETS: usize = 1_024;
 
 /// The most bytes that the queued sets may have in total.
-const WAITING_BYTES: usize = 16 << 20;
+const MAX_QUEUED_BYTES: usize = 16 << 20;
 
 /// For how many epochs after the current epoch the engine accepts selection proofs.
 const EPOCHS_AHEAD: u64 = 2;
@@ -50,14 +50,15 @@ struct Entry {
     bytes: Vec<u8>,
     /// The epoch by the node's clock.
     now: Epoch,
-    _waiting: OwnedSemaphorePermit,
+    /// Reserves the set's size in the queue's budget of bytes, until the entry is dropped.
+    reservation: OwnedSemaphorePermit,
 }
 
 /// Stores the partial selection proofs of this node and its peers.
 #[derive(Debug)]
 pub struct SelectionStore {
     sender: SyncSender<Entry>,
-    waiting_bytes: Arc<Semaphore>,
+    queue_budget: Arc<Semaphore>,
 }
 
 impl SelectionStore {
@@ -69,11 +70,11 @@ impl SelectionStore {
     ) -> (SelectionStore, Vec<(PeerIndex, PartialSet)>) {
         let directory = data.path(names::SELECTIONS);
         let sets = load(&directory, codec, now);
-        let (sender, receiver) = sync_channel(WAITING);
+        let (sender, receiver) = sync_channel(MAX_QUEUED_SETS);
         let write = move || write_all(&directory, &receiver);
         let thread = std::thread::Builder::new().name("selections".to_owned());
         thread.spawn(write).expect("the system has threads");
-        (SelectionStore { sender, waiting_bytes: Arc::new(Semaphore::new(WAITING_BYTES)) }, sets)
+        (SelectionStore { sender, queue_budget: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)) }, sets)
     }
 
     /// Queues a set of partial signatures for the disk, if it has selection proofs for the current or a coming epoch.
@@ -85,8 +86,8 @@ impl SelectionStore {
         let bytes = codec.encode_partials(set);
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         // If the queue is full, the set is dropped. That only costs some aggregations after a restart.
-        if let Ok(_waiting) = Arc::clone(&self.waiting_bytes).try_acquire_many_owned(size) {
-            let _ = self.sender.try_send(Entry { file: file_name(epoch, from), bytes, now, _waiting });
+        if let Ok(reservation) = Arc::clone(&self.queue_budget).try_acquire_many_owned(size) {
+            let _ = self.sender.try_send(Entry { file: file_name(epoch, from), bytes, now, reservation });
         }
     }
 }
@@ -128,26 +129,30 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Appends the queued sets to their files until the store is dropped. Opening a new file also deletes the files of past epochs.
+/// Appends the queued sets to their files until the store is dropped. A set is skipped if its file would grow beyond `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    let mut open: BTreeMap<String, (File, u64)> = BTreeMap::new();
-    while let Ok(Entry { file: name, bytes, now, _waiting }) = receiver.recv() {
-        if !open.contains_key(&name) {
-            let Some(file) = open_for_append(directory, &name) else { continue };
-            open.insert(name.clone(), file);
-            let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < now);
+    // Each open file has its size, which includes the lines that were skipped.
+    let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
+    while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
+        if !open_files.contains_key(&name) {
+            let Some(file_and_size) = open_for_append(directory, &name) else { continue };
+            open_files.insert(name.clone(), file_and_size);
+            // A new file is rare, so this is the moment to delete the files of past epochs.
+            let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < current_epoch);
             for path in files(directory).iter().filter(|path| is_past(path)) {
                 let _ = fs::remove_file(path);
             }
-            open.retain(|name, _| !is_past(Path::new(name)));
+            open_files.retain(|open_name, _| !is_past(Path::new(open_name)));
         }
-        let Some((file, written)) = open.get_mut(&name) else { continue };
+        let Some((file, size)) = open_files.get_mut(&name) else { continue };
         let line = const_hex::encode(bytes) + "\n";
-        *written += line.len() as u64;
-        if *written <= MAX_BYTES {
+        *size += line.len() as u64;
+        if *size <= MAX_BYTES {
             // A write error is ignored, because it only means that these proofs are missing after a restart.
             let _ = file.write_all(line.as_bytes());
         }
+        // The set has left the queue, so its bytes return to the budget.
+        drop(reservation);
     }
 }
 
@@ -230,16 +235,16 @@ mod tests {
     }
 
     /// A store without a thread, and the queue that the thread would read.
-    fn stalled(waiting_bytes: usize) -> (SelectionStore, Receiver<Entry>) {
-        let (sender, receiver) = sync_channel(WAITING);
-        (SelectionStore { sender, waiting_bytes: Arc::new(Semaphore::new(waiting_bytes)) }, receiver)
+    fn stalled(queue_budget: usize) -> (SelectionStore, Receiver<Entry>) {
+        let (sender, receiver) = sync_channel(MAX_QUEUED_SETS);
+        (SelectionStore { sender, queue_budget: Arc::new(Semaphore::new(queue_budget)) }, receiver)
     }
 
     #[test]
     fn only_the_clock_makes_files_past() {
         let (place, codec) = (tempfile::tempdir().expect("a directory"), codec());
         let write = |sets: &[(u64, u64)]| {
-            let (store, receiver) = stalled(WAITING_BYTES);
+            let (store, receiver) = stalled(MAX_QUEUED_BYTES);
             for (epoch, now) in sets {
                 let set = set(8 * epoch, 1, DutyKind::PrepareAggregator);
                 store.store(PeerIndex(1), &set, &codec, &spec(), Epoch(*now));

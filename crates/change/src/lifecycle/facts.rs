@@ -19,13 +19,13 @@ pub struct Facts<'a> {
     pub unix_s: u64,
     /// What the node's directory held at the last reading.
     pub disk: &'a Disk,
-    /// The proven ends of locks, including proofs that are not on disk yet.
+    /// The proofs that locks of this node were replaced, including proofs that are not on disk yet.
     pub ends: &'a Ends,
     /// Every operator of the present lock, this node's own too.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.
     pub is_idle: bool,
-    /// The validators for which the engine's brake has engaged.
+    /// The validators that the engine has seen slashed. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
     /// The last epoch of the key shares, if the cluster goes on without this operator.
     pub leaves_after: Option<Epoch>,
@@ -72,15 +72,15 @@ pub struct Disk {
     pub node_state: NodeState,
     /// The lock that waits for the switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
-    /// The last epoch that the slashing ledger has promised.
+    /// The epoch after which the slashing ledger refuses to sign, if the ledger has stored such a limit.
     pub promised: Option<Epoch>,
-    /// Whether the peers no longer need this node to finish a ceremony.
+    /// Whether the ceremony is over for all operators. Until then, the peers may still need messages from this node.
     pub is_ceremony_over: bool,
     /// When the operator has confirmed the restored key shares, in Unix seconds.
     pub confirmed_at: Option<u64>,
     /// Whether the latest backup has all key shares of the present lock.
     pub has_backup: bool,
-    /// The last epoch of each set of former key shares, if it is noted.
+    /// For each set of former key shares, the last epoch in which it could sign, if that epoch is known.
     pub former: Vec<Option<Epoch>>,
     /// The public keys of the node's backups.
     pub recovery_keys: RecoveryKeys,
@@ -90,7 +90,7 @@ pub struct Disk {
     pub needs_restart: bool,
     /// The parcels of this node and of its peers.
     pub parcels: Vec<Label>,
-    /// Whether a peer has shown a parcel that this node's key has signed. After a restore the node's own copy is gone.
+    /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
     pub has_parcel_at_peer: bool,
     /// The pending exits that the present key shares have signed, and that the next lock's shares have yet to sign.
     pub uncarried_exits: BTreeSet<Exit>,
@@ -103,19 +103,20 @@ pub struct Disk {
 pub struct Operator {
     /// Whether the node is connected.
     pub is_connected: bool,
-    /// The key shares that the node has announced, if they are not this node's.
+    /// The key shares that the operator's node has announced, if they differ from the local node's shares.
     pub other_shares: Option<SharesTag>,
-    /// The key shares of a second node that the operator runs, for example after `phalanx edit`.
+    /// The key shares of the operator's second node, if there is one. After `phalanx edit`, an operator runs a new node beside the old
+    /// node.
     pub second_shares: Option<SharesTag>,
     /// The hash of the lock that the node runs.
     pub lock: Option<Root>,
     /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the node's ledger has promised a last epoch for its key shares.
+    /// Whether the ledger of the operator's node has stored an epoch after which its key shares sign nothing.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,
-    /// Whether the node cannot do its duties.
+    /// Whether the operator's node reports that it cannot perform validator duties at present.
     pub is_unable: bool,
     /// The latest epoch for which the node has sent partial attestations.
     pub attested_in: Option<Epoch>,

@@ -37,34 +37,40 @@ pub(super) struct Comparison {
     /// The peer's lock.
     pub(super) lock: PeerLock,
     /// For how many slots the peer's lock has differed from this node's.
-    pub(super) slots: u64,
-    /// Whether this node waits to switch to the peer's lock.
-    pub(super) follows_peer: bool,
-    /// Whether the peer waits to switch to this node's lock. `None` if the peer's release does not report this.
-    pub(super) peer_follows: Option<bool>,
+    pub(super) differing_slots: u64,
+    /// Whether the peer's lock is the lock to which this node will switch.
+    pub(super) is_our_next_lock: bool,
+    /// Whether the peer will switch to this node's lock. `None` if the peer's release does not report this.
+    pub(super) peer_will_switch_to_ours: Option<bool>,
 }
 
 impl Comparison {
     /// Whether the locks have differed for longer than a switch can explain. One of the two nodes then lacks key shares, and receives no
     /// suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
-        match self.lock {
-            PeerLock::Unknown | PeerLock::Same => false,
-            // One node may be waiting for its turn to switch to a lock with more validators, which takes several epochs.
-            PeerLock::Other if self.follows_peer || self.peer_follows != Some(false) => {
-                self.slots > crate::switch::longest_turns(nodes).saturating_mul(slots_per_epoch)
-            }
-            PeerLock::Other | PeerLock::FormerShares | PeerLock::OtherShares => self.slots > RESTART_SLOTS,
+        if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
+            return false;
         }
+        // A peer whose release does not report its next lock gets the benefit of the doubt.
+        let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
+        let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
+            // The nodes switch to a lock with more validators one after the other, which takes several epochs.
+            crate::switch::max_switch_epochs(nodes).saturating_mul(slots_per_epoch)
+        } else {
+            RESTART_SLOTS
+        };
+        self.differing_slots > allowed_slots
     }
 }
 
-/// Whether the key shares of a restored node are still the cluster's. The absence of attestations on the chain does not prove this, because
-/// the nodes with newer shares may just be down.
+/// Whether the key shares of a restored node are still the cluster's.
+///
+/// The doppelganger check alone cannot tell. That check looks for attestations that newer shares have signed, and finds none while the
+/// nodes with those shares are down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// All other operators run this lock and have promised no last epoch, or this node's operator has confirmed the shares. Epochs without
-    /// attestations then count for the doppelganger check.
+    /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
+    /// for its shares. Only in this state can the doppelganger check end because the chain shows no attestations.
     Confirmed,
     /// These operators have not confirmed the shares, and may know of newer shares. The list is empty in a cluster of one operator.
     Unconfirmed(Vec<PeerIndex>),
@@ -75,31 +81,35 @@ pub enum RestoredShares {
 impl RestoredShares {
     /// Judges restored key shares by the locks of all other operators, and by this operator's own confirmation. Times are Unix seconds.
     ///
-    /// All peers must confirm the shares, because replaced and restored nodes that reach only each other could form a threshold. A peer in
-    /// `promising` has promised a last epoch, which the restored ledger may have lost, so that peer confirms nothing.
+    /// A threshold of peers is not enough to confirm the shares. Several outdated nodes could reach only each other, and confirm each
+    /// other's shares. So all peers must confirm.
+    ///
+    /// The ledgers of `peers_with_last_epoch` make the shares expire. Such a peer does not confirm the shares.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
-        promising: &BTreeSet<PeerIndex>,
+        peers_with_last_epoch: &BTreeSet<PeerIndex>,
         confirmed_at: Option<u64>,
         now: u64,
     ) -> RestoredShares {
         let mut contradicting = Vec::new();
-        let mut missing = Vec::new();
+        let mut not_confirming = Vec::new();
         for (peer, lock) in peers {
             if *lock == PeerLock::OtherShares {
                 contradicting.push(*peer);
             }
-            if *lock != PeerLock::Same || promising.contains(peer) {
-                missing.push(*peer);
+            let confirms = *lock == PeerLock::Same && !peers_with_last_epoch.contains(peer);
+            if !confirms {
+                not_confirming.push(*peer);
             }
         }
-        let is_confirmed = confirmed_at.is_some_and(|time| now.abs_diff(time) < CONFIRMATION_S);
+        let has_operator_confirmed = confirmed_at.is_some_and(|time| now.abs_diff(time) < CONFIRMATION_S);
+        let have_all_peers_confirmed = not_confirming.is_empty() && !peers.is_empty();
         if contradicting.len() > qbft::faults(peers.len() + 1) {
             RestoredShares::Replaced(contradicting)
-        } else if is_confirmed || (missing.is_empty() && !peers.is_empty()) {
+        } else if has_operator_confirmed || have_all_peers_confirmed {
             RestoredShares::Confirmed
         } else {
-            RestoredShares::Unconfirmed(missing)
+            RestoredShares::Unconfirmed(not_confirming)
         }
     }
 }
@@ -117,7 +127,7 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// What keeps an operator's shares from counting as safe.
+/// What an operator has yet to show before the former key shares may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node is not known to run the present lock.
@@ -131,16 +141,17 @@ pub enum Lack {
 /// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// The former shares stay until these operators' new shares are safe.
+    /// The former shares stay, because some operators have not shown that their new shares work and are backed up. The map lists these
+    /// operators by what they lack.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
     /// The former shares stay until this epoch begins.
     WaitUntil(Epoch),
-    /// The present shares are safe, so the former shares can be deleted.
+    /// All operators' present shares work and are backed up, so the former shares can be deleted.
     Delete,
 }
 
 impl Holder {
-    /// Returns the first reason why this operator's new shares do not count as safe yet.
+    /// Returns the first thing that this operator has yet to show: the present lock, a backup, or signatures.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);
@@ -156,18 +167,19 @@ impl Holder {
 }
 
 impl Retention {
-    /// Decides whether to delete former shares whose last epoch was `last`. `holders` has every operator of the present lock, including
-    /// this node's.
+    /// Decides whether to delete former key shares that could sign until `last_epoch`. `holders` has every operator of the present lock,
+    /// including this node's operator.
     ///
-    /// Every operator must report safe shares. Up to f reports may be false, and the remaining operators must still be a threshold.
-    pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last: Epoch, now: Epoch) -> Retention {
+    /// Every operator must report working shares and a backup. A threshold of reports would not be enough, because up to f reports may be
+    /// false.
+    pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {
             if let Some(lack) = holder.lack() {
                 lacking.entry(lack).or_default().push(*operator);
             }
         }
-        let earliest = Epoch(last.0.saturating_add(KEPT_EPOCHS + 1));
+        let earliest = Epoch(last_epoch.0.saturating_add(KEPT_EPOCHS + 1));
         if !lacking.is_empty() {
             return Retention::WaitFor(lacking);
         }

@@ -9,8 +9,10 @@ use super::judgements::PeerLock;
 use crate::end::Ends;
 use crate::node_state::Phase;
 
-/// The operator is warned if a ceremony has no result this many epochs before the promised last epoch. A ceremony promises an epoch
-/// [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds.
+/// How many epochs before the old key shares expire the operator is warned of an unfinished ceremony.
+///
+/// A ceremony sets the expiry [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds. So the warning comes when a ceremony has
+/// taken about two epochs.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
 /// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
@@ -19,20 +21,21 @@ pub enum SharesState {
     /// The shares have no known last epoch.
     #[default]
     Current,
-    /// The ledger has promised this epoch in the node's ceremony, and no operator is known to have the new lock.
+    /// The node's ceremony has made the ledger refuse everything after this epoch. No operator is known to have the new lock yet.
     Promised(Epoch),
     /// Other operators have finished the node's ceremony, but this node lacks the new lock.
     LacksLock(Epoch),
-    /// The ledger has promised a last epoch outside any ceremony of this node. The promise comes from `phalanx edit`, or from a backup that
-    /// was made during a ceremony.
+    /// The ledger refuses everything after this epoch, although this node is in no ceremony. Either `phalanx edit` has set that limit, or
+    /// the ledger comes from a backup that was made during a ceremony.
     PromisedElsewhere(Epoch),
     /// The node has its next key shares, and switches to them by itself.
     HandingOver(Epoch),
-    /// The cluster goes on without this operator.
+    /// The cluster has removed this operator. The operator's shares sign until the end of this epoch.
     Removed(Epoch),
     /// The cluster has made new key shares, which this node lacks.
     Behind(Epoch),
-    /// These peers, more than f, announce key shares that this node has never had. There is no proof yet that its own shares have ended.
+    /// More than f peers announce key shares that this node has never had. The field lists these peers. Nothing proves yet that this node's
+    /// shares were replaced.
     Contradicted(Vec<PeerIndex>),
 }
 
@@ -43,11 +46,12 @@ pub enum Remedy {
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
-    /// Run the node of the new lock. If there is no such lock, withdraw the promise.
+    /// Run the node of the new lock. If no new lock exists, remove the last epoch from the ledger, so that the old shares do not expire.
     RunNewNode,
     /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// Ask the other operators whose shares are newer. The operator with the older shares stops its node and restores a backup.
+    /// Find out from the other operators which side has the newer key shares. An operator with older shares stops its node and restores a
+    /// backup.
     AskPeers,
 }
 
@@ -56,13 +60,13 @@ pub enum Remedy {
 pub struct SharesFacts<'a> {
     /// How far a change has come at this node.
     pub phase: Phase,
-    /// The last epoch that the ledger has promised.
+    /// The epoch after which the ledger refuses to sign, if the ledger has stored such a limit.
     pub promised: Option<Epoch>,
-    /// The last epoch that the next lock gives the present shares.
+    /// The epoch after which the node's next key shares take over, if the node has such shares.
     pub handover: Option<Epoch>,
     /// The last epoch, if the board shows that the cluster goes on without this operator.
     pub leaves_after: Option<Epoch>,
-    /// The proven ends.
+    /// The proofs that locks of this node were replaced.
     pub ends: &'a Ends,
     /// The lock of every other operator.
     pub peers: &'a BTreeMap<PeerIndex, PeerLock>,
@@ -71,25 +75,37 @@ pub struct SharesFacts<'a> {
 impl SharesState {
     /// Determines the state of the node's key shares.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
+        // The board of suggestions shows that this operator leaves.
         if let Some(last) = facts.leaves_after {
             return SharesState::Removed(last);
         }
+        // The node has its next key shares.
         if let Some(last) = facts.handover {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        match (facts.ends.last_epoch(), facts.promised) {
-            (Some(last), _) if facts.ends.is_removed() => SharesState::Removed(last),
-            (Some(last), _) if is_in_ceremony => SharesState::LacksLock(last),
-            (Some(last), _) => SharesState::Behind(last),
-            (None, Some(last)) if is_in_ceremony => SharesState::Promised(last),
-            (None, Some(last)) => SharesState::PromisedElsewhere(last),
-            (None, None) => SharesState::by_peers(facts.peers),
+        // The operators' reports prove that new key shares exist, but this node does not have them.
+        if let Some(last) = facts.ends.last_epoch() {
+            if facts.ends.is_removed() {
+                return SharesState::Removed(last);
+            }
+            return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
+        // The ledger has stored a last epoch, but no new key shares are known to exist.
+        if let Some(last) = facts.promised {
+            return if is_in_ceremony {
+                SharesState::Promised(last)
+            } else {
+                SharesState::PromisedElsewhere(last)
+            };
+        }
+        SharesState::by_peers(facts.peers)
     }
 
-    /// Judges the key shares by what the peers announce. This is only for a node that knows no last epoch. A node with a last epoch is
-    /// stopped by its ledger, and peers that start their new nodes early must not stop it sooner.
+    /// Judges the key shares by the shares that the peers announce.
+    ///
+    /// Call this only if the node knows no last epoch for its shares. Otherwise the node has to keep signing until that epoch, even if its
+    /// peers already announce the new shares.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();
@@ -119,12 +135,23 @@ impl SharesState {
 
     /// Returns what the operator has to do in the epoch `now`, or `None` if the node needs no help.
     pub fn remedy(&self, now: Epoch) -> Option<Remedy> {
-        let is_on_time = |last: Epoch| now.0.saturating_add(WARNING_EPOCHS) < last.0;
+        let is_warning_due = |last: Epoch| now.0.saturating_add(WARNING_EPOCHS) >= last.0;
         match *self {
             SharesState::Current | SharesState::HandingOver(_) | SharesState::Removed(_) => None,
-            SharesState::Promised(last) | SharesState::LacksLock(last) if is_on_time(last) => None,
-            SharesState::Promised(_) => Some(Remedy::SettleCeremony),
-            SharesState::LacksLock(_) => Some(Remedy::CopyLock),
+            SharesState::Promised(last) => {
+                if is_warning_due(last) {
+                    Some(Remedy::SettleCeremony)
+                } else {
+                    None
+                }
+            }
+            SharesState::LacksLock(last) => {
+                if is_warning_due(last) {
+                    Some(Remedy::CopyLock)
+                } else {
+                    None
+                }
+            }
             SharesState::PromisedElsewhere(_) => Some(Remedy::RunNewNode),
             SharesState::Behind(_) => Some(Remedy::Restore),
             SharesState::Contradicted(_) => Some(Remedy::AskPeers),

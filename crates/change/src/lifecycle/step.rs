@@ -22,19 +22,21 @@ pub struct Step {
     pub findings: Findings,
 }
 
-/// What a node has to do. Each step returns an action again until the facts show its result, so a failed action is retried. Actions that
-/// are marked "Once" are returned only once.
+/// What a node has to do. Each step returns an action again until the facts show its result, so a failed action is retried. The exceptions
+/// say that they are not repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Work on key shares, a secret or the slashing ledger.
     Keys(KeyAction),
-    /// Once: tell the engine whether to withhold attestations and blocks, because peers contradict the node's key shares.
+    /// Tell the engine to stop (`true`) or to resume (`false`) signing attestations and blocks. The engine stops while more than f peers
+    /// announce unknown key shares. This action is not repeated.
     PassContradiction(bool),
-    /// Once: tell the engine whose attestations do not end the wait after a restore.
+    /// Give the engine of a restored node the peers that may know of newer key shares. The engine does not take attestations of these peers
+    /// as evidence that the restored shares are valid. This action is not repeated.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
-    /// Once: ask the peers whether they can sign.
+    /// Ask the peers whether they can sign. This action is not repeated.
     AskPeers,
     /// Stop, and start again with the same lock.
     Restart,
@@ -42,14 +44,15 @@ pub enum Action {
     SweepParcels,
     /// Add these slashed validators to the brake's file.
     StoreBrake(BTreeSet<ValidatorIndex>),
-    /// Once: give the brake's files to the engine. They release the brake when the operator has acknowledged every slashing.
+    /// Give the engine the stored lists of slashed and of acknowledged validators. The engine halts signing until the operator has
+    /// acknowledged every slashed validator. This action is not repeated.
     PassBrake(StoredBrake),
 }
 
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Once: have the ledger permit nothing after this epoch.
+    /// Make the ledger refuse everything after this epoch. This action is not repeated.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
@@ -80,7 +83,7 @@ pub struct Findings {
     pub are_shares_replaced: bool,
     /// Whether the former key shares may be deleted. `None` if the node has none, or does not know their age.
     pub retention: Option<Retention>,
-    /// The moment that the node waits for before or after a ceremony.
+    /// The upcoming switch, restart or departure of this node, if there is one.
     pub waiting: Option<Waiting>,
     /// Whether pending exits will be lost with the old key shares, because the new threshold is lower.
     pub loses_exits: bool,
@@ -91,7 +94,7 @@ pub struct Findings {
 pub enum Waiting {
     /// New key shares begin after this epoch.
     Handover(Epoch),
-    /// The node switches to a lock with more validators in this slot.
+    /// The node restarts in this slot, to switch to a lock that adds validators.
     Turn(Slot),
     /// The node restarts in this slot, to enter or leave its sandbox.
     Restart(Slot),

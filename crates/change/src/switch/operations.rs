@@ -14,7 +14,7 @@ pub struct Plan {
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the end of the present key shares is proven.
+    /// Whether operators' reports prove that another change has replaced the present key shares.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
@@ -25,7 +25,8 @@ pub struct Plan {
 pub enum Operation {
     /// Archive the next lock's directory without switching to that lock.
     PutNextAway,
-    /// Delete the exits that the new shares have signed, except for carried exits that the operator has not dropped since.
+    /// Decide which pending exits survive the switch. The new shares have signed copies of these exits. A copy is kept if exits are carried
+    /// over and the original is still pending. All other copies are deleted.
     SelectExits {
         /// Whether the new key shares take over the pending exits at all.
         are_carried: bool,
@@ -36,9 +37,9 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Store the proofs of locks' ends, now with the old lock as a former lock.
+    /// Write the file with the proofs that locks were replaced. The file lists the old lock, which becomes a former lock.
     StoreEnds {
-        /// Whether the node reports the old lock's end.
+        /// If true, the node first adds its own signed report that the old lock was replaced.
         reports: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
@@ -49,9 +50,9 @@ pub enum Operation {
     ArchiveLedger,
     /// Replace the old shares' selection proofs and partial exits.
     ReplaceSignatures,
-    /// Note that the new shares begin after this epoch.
+    /// Record on disk that the new shares take over after this epoch.
     NoteBegin(Epoch),
-    /// Note that no process has used the shares that begin after this epoch.
+    /// Write the marker which says that no process has used the new shares yet. The field is the last epoch of the old shares.
     NoteUnused(Epoch),
     /// Declare the signing history from which the next start makes or extends the ledger.
     DeclareHistory,
@@ -68,23 +69,23 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // The next lock only adds validators, but the key shares have ended meanwhile. A ledger with a last epoch opens with no other lock,
-        // so the next lock is archived unused.
+        // The next lock only adds validators, but another change has replaced its key shares meanwhile. The ledger then has a last epoch,
+        // and such a ledger can be opened only with its present lock. So the next lock is archived unused.
         if self.last_epoch.is_none() && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // Exits are selected only in the first attempt. The switch deletes the old shares' exits, so in a later attempt a missing exit
-            // would not mean that the operator has dropped it.
+            // This step compares the new shares' exits with the old shares' exits. A later step deletes the old exits, and a repeated
+            // comparison would then take every exit for dropped. So only the first attempt selects exits.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // The node reports the old lock's end here, in case it stopped before doing so. It reports nothing for a recovered lock, which may
-        // be several changes ahead of the old lock.
+        // The node signs its report that the old lock was replaced, in case it stopped before doing so. A recovered lock gets no such
+        // report, because it may be several changes ahead of the old lock.
         operations.push(StoreEnds { reports: !self.is_recovered });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);

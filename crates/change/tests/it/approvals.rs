@@ -197,7 +197,7 @@ fn no_node_combines_exits_for_files_and_they_stay_open_until_their_author_has_th
 fn every_node_names_the_holder_of_exit_files_and_their_author_only_once_it_has_them() {
     let holder_at = |scene: &Scene, node: usize, id| {
         let board: &Board = &scene.boards[node];
-        Holder::after(board.entry(id).expect("it is known"), &scene.lock, board.me())
+        Holder::of_suggestion(board.entry(id).expect("it is known"), &scene.lock, board.me())
     };
     let mut scene = Scene::new();
     let author = Some(Holder::Operator(scene.keys[0].public_key()));

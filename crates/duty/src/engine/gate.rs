@@ -2,7 +2,7 @@
 //!
 //! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked for a decided attestation or block. No other code asks the ledger.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
-//! 3. [`may_leave`](Engine::may_leave): when that signature has been verified, just before it is sent.
+//! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
 //! The rollback check, the doppelganger check and the brake collect their evidence in other modules. Only this module acts on it.
 
@@ -59,6 +59,7 @@ impl Engine {
             self.has_withheld = true;
             return Passage::Wait(reason);
         }
+        // A check of the source is retried when the beacon nodes report checkpoints, so it does not set `has_withheld`.
         if let Some(reason) = self.check_source(duty, out) {
             return Passage::Wait(reason);
         }
@@ -66,18 +67,14 @@ impl Engine {
             self.has_withheld = true;
             return Passage::Wait(reason);
         }
-        // A restored node's doppelganger check usually ends when the peers sign this very duty. So the duty waits and is not refused.
-        let is_restored = self.doppelganger.as_ref().is_some_and(|check| check.is_restored);
-        if is_restored {
+        let Some(doppelganger_check) = &self.doppelganger else { return Passage::Open };
+        if doppelganger_check.is_restored {
+            // A restored node's check usually ends when the peers sign this very duty. The node can then still sign the duty in time, so
+            // the request waits.
             self.has_withheld = true;
             return Passage::Wait(Reason::LedgerUnwitnessed);
         }
-        match &self.doppelganger {
-            Some(check) => {
-                Passage::Closed(items.iter().map(|item| (item.key, check.refusal(&item.key))).collect())
-            }
-            None => Passage::Open,
-        }
+        Passage::Closed(items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect())
     }
 
     /// Returns why this node signs no attestation and no block at all, whatever its ledger has permitted.
@@ -91,17 +88,19 @@ impl Engine {
         None
     }
 
-    /// Notes whether more than f peers announce other key shares. If they no longer do, retries the withheld requests.
-    pub(super) fn note_contradiction(&mut self, are_contradicted: bool, out: &mut Vec<Output>) {
-        self.are_shares_contradicted = are_contradicted;
-        if self.has_withheld && !are_contradicted {
+    /// Halts or resumes the signing of attestations and blocks. The key shares are contradicted while more than f peers announce other
+    /// shares. When signing resumes, the withheld requests are retried.
+    pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
+        self.are_shares_contradicted = are_shares_contradicted;
+        if self.has_withheld && !are_shares_contradicted {
             self.ask_for_withheld(out);
         }
     }
 
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source, or have not confirmed it.
+    /// In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// This applies only if the threshold is above the quorum. A quorum can then decide without this node, so the higher threshold protects
+    /// This applies only if the threshold is above the quorum. A quorum can then decide without this node. So the higher threshold protects
     /// against a wrong source only if each signer checks the source itself.
     fn check_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
@@ -110,15 +109,13 @@ impl Engine {
         if self.config.threshold <= qbft::quorum(self.config.peers) {
             return None;
         }
-        match local.confirmed(epoch, self.now) {
-            Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // The beacon nodes give no checkpoints now, so their last verdict on the source stays in force.
-            None if local.has_no_opinion(epoch, self.now) => {}
-            None => {
-                self.survey(duty.slot.min(self.slot_at(self.now)), out);
-                return Some(Reason::CheckpointsUnconfirmed);
-            }
+        if let Some(confirmed) = local.confirmed(epoch, self.now) {
+            self.beacon.disputes_source = confirmed.source != source;
+        } else if !local.has_no_opinion(epoch, self.now) {
+            self.survey(duty.slot.min(self.slot_at(self.now)), out);
+            return Some(Reason::CheckpointsUnconfirmed);
         }
+        // If the beacon nodes have no opinion at present, their last verdict on the source stays in force.
         if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
@@ -180,15 +177,15 @@ impl Engine {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes these validators' permits that may conflict with what another process has signed. Permits above that process's signatures
-    /// stay.
+    /// Revokes those permits of these validators that may conflict with a signature of another process of this node. All other permits stay
+    /// valid.
     pub(super) fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {
             let Some(decision) = state.decision() else { continue };
             let mut outdated = BTreeSet::new();
             for (key, what) in permit::signables(decision) {
-                if keys.contains(&key) && self.rollback.is_foreign(&key, what) {
+                if keys.contains(&key) && self.rollback.conflicts_with_other_process(&key, what) {
                     outdated.insert(key);
                 }
             }
@@ -196,28 +193,32 @@ impl Engine {
                 to_revoke.push((*duty, outdated));
             }
         }
-        for (duty, keys) in to_revoke {
-            self.duties.revoke(duty, &keys);
+        for (duty, outdated_keys) in to_revoke {
+            self.duties.revoke(duty, &outdated_keys);
         }
     }
 
     /// Returns the validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
     /// before it learned of that process.
     fn outdated(&self, permit: &Permit) -> BTreeSet<GroupKey> {
-        let is_outdated = |item: &&Item| self.rollback.is_foreign(&item.key, item.what);
+        let is_outdated = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
     }
 
     /// Whether a verified partial signature may still be sent. During the verification, the node may have halted, or learned that another
     /// process has signed for the same epoch or slot.
-    pub(super) fn may_leave(&self, key: &GroupKey, signed: &Signed) -> bool {
-        let Some(what) = slashable(signed) else { return true };
-        self.halt_reason().is_none() && !self.rollback.is_foreign(key, what)
+    pub(super) fn may_send(&self, key: &GroupKey, signed: &Signed) -> bool {
+        let Some(message) = slashable(signed) else { return true };
+        if self.halt_reason().is_some() {
+            return false;
+        }
+        !self.rollback.conflicts_with_other_process(key, message)
     }
 
     /// Returns why attestations of the current epoch may not be signed, or `None` if they may.
     pub fn withholds(&self) -> Option<Reason> {
-        self.halt_reason().or_else(|| self.rollback.withholds(self.present(0).epoch))
+        let current_epoch = self.window.spec().epoch_of(self.window.slot_at(self.now));
+        self.halt_reason().or_else(|| self.rollback.withholding_reason(current_epoch))
     }
 }
 

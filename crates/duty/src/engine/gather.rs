@@ -107,7 +107,7 @@ impl Engine {
         mut partials: Vec<(GroupKey, Partial)>,
         out: &mut Vec<Output>,
     ) {
-        partials.retain(|(key, partial)| self.may_leave(key, &partial.signed));
+        partials.retain(|(key, partial)| self.may_send(key, &partial.signed));
         if partials.is_empty() {
             return;
         }

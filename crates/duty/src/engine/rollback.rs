@@ -50,7 +50,7 @@ impl Engine {
         memory.seen.retain(|peer, _| self.is_other(*peer));
         memory.linked.retain(|peer, _| self.is_other(*peer));
         memory.seen.values_mut().for_each(|seen| seen.retain(|key, _| self.is_ours(key)));
-        self.rollback.remember(memory, self.window.slot_ns());
+        self.rollback.restore_memory(memory, self.window.slot_ns());
         self
     }
 
@@ -103,9 +103,9 @@ impl Engine {
             return;
         }
         let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
-        self.rollback.echo(from, at);
+        self.rollback.note_reply_time(from, at);
         self.clocks.set_clock(from, at.0.saturating_sub(self.now.0));
-        self.rollback.note_listening(from, (since, linked_since), self.clocks.agrees(from, &self.window));
+        self.rollback.note_listening(from, since, linked_since, self.clocks.agrees(from, &self.window));
         self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
@@ -130,7 +130,8 @@ impl Engine {
     }
 
     pub(super) fn fast_forwarded(&mut self, behind: Result<Vec<Behind>, Refusal>, out: &mut Vec<Output>) {
-        let Found { behind, claimants } = self.rollback.trust.raised(behind.ok(), self.now, &self.window);
+        let Found { behind, claimants } =
+            self.rollback.trust.finish_raising(behind.ok(), self.now, &self.window);
         if behind.is_empty() {
             return;
         }
@@ -152,12 +153,12 @@ impl Engine {
 
     /// Sends queries that are due, raises the ledger's floors, and decides whether signing may begin or must end.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
-        if self.rollback.is_query_due(self.now, &self.window) {
+        if self.rollback.poll_query_timer(self.now, &self.window) {
             self.query_all(out);
         }
         self.update_own_duplicates(out);
-        if self.rollback.own_duplicates.is_confirmed() {
-            self.rollback.trust.other_process_runs();
+        if self.rollback.own_duplicates.runs_twice() {
+            self.rollback.trust.note_other_process();
         }
         let (now, window, trust, time) = (self.now, &self.window, &mut self.rollback.trust, &mut self.clocks);
         if let Some(reason) = trust.settle(time, now, window) {
@@ -175,12 +176,12 @@ impl Engine {
 
     /// Peers that do not speak the protocol are not queried until they connect again.
     fn query_all(&self, out: &mut Vec<Output>) {
-        let speaking = self.connected.iter().filter(|peer| !self.rollback.trust.is_mute(**peer));
+        let speaking = self.connected.iter().filter(|peer| !self.rollback.trust.lacks_support(**peer));
         speaking.for_each(|peer| self.query_watermarks(*peer, out));
     }
 
     fn update_own_duplicates(&mut self, out: &mut Vec<Output>) {
-        let was_newer = self.rollback.own_duplicates.forbid_signing();
+        let was_newer = self.rollback.own_duplicates.forbids_signing();
         let Some(status) = self.rollback.own_duplicates.update(self.now) else { return };
         let (peers, other) = (self.rollback.own_duplicates.reporters(), self.rollback.own_duplicates.other());
         out.push(Output::Notice(Notice::RunsTwice { status, peers, other }));
@@ -198,7 +199,7 @@ impl Engine {
 
     /// Requests the withheld permits from the ledger when the clearance has changed.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
-        let is_changed = self.rollback.has_new_clearance();
+        let is_changed = self.rollback.poll_clearance_change();
         if is_changed && self.has_withheld {
             self.ask_for_withheld(out);
         }
@@ -219,7 +220,7 @@ impl Engine {
 
     /// What the node waits for while it does not trust its ledger.
     pub fn start_check(&self) -> Option<StartCheck> {
-        self.rollback.trust.check(&self.clocks, &self.window)
+        self.rollback.trust.progress(&self.clocks, &self.window)
     }
 }
 

@@ -1,8 +1,10 @@
 //! Detects peers that run twice, which means two processes with one node key.
 //!
-//! After a restart, late messages of the old process must not look like a second process. So each query echoes the timestamp of the last
-//! reply that its process received, which a process that had ended cannot know. A process was running between its first and its last echoed
-//! timestamp. Two processes ran at once if these spans overlap.
+//! After a restart, late messages of the old process must not look like a second process. So this node puts a timestamp into each reply,
+//! and the peer's next query repeats that timestamp. Only a process that was running at that time can know the timestamp.
+//!
+//! A process was therefore running from the first to the last timestamp that it has repeated. Two processes ran at once if these spans
+//! overlap.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +26,10 @@ pub(crate) struct DuplicateDetector {
 #[derive(Clone, Copy, Debug)]
 struct Process {
     id: InstanceId,
+    /// When the latest query of this process arrived.
     last: Time,
-    /// The times of the earliest and the latest reply that the process is known to have received.
-    alive: Option<(Time, Time)>,
+    /// The span in which this process has provably run: from the first to the last timestamp that its queries have repeated.
+    running_span: Option<(Time, Time)>,
 }
 
 impl DuplicateDetector {
@@ -42,7 +45,7 @@ impl DuplicateDetector {
         if let Some(known) = processes.iter_mut().find(|known| known.id == query.instance) {
             known.last = now;
             if let Some(echo) = echo {
-                known.alive = Some(extend_span(known.alive, echo));
+                known.running_span = Some(extend_span(known.running_span, echo));
             }
             return;
         }
@@ -51,7 +54,11 @@ impl DuplicateDetector {
         {
             processes.remove(longest_silent);
         }
-        processes.push(Process { id: query.instance, last: now, alive: echo.map(|echo| (echo, echo)) });
+        processes.push(Process {
+            id: query.instance,
+            last: now,
+            running_span: echo.map(|echo| (echo, echo)),
+        });
     }
 
     /// Returns the oldest other process of the peer that runs at the same time as the process `id`.
@@ -109,7 +116,7 @@ fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
 
 /// Whether two processes are known to have run at the same time.
 fn overlap(one: &Process, other: &Process) -> bool {
-    match (one.alive, other.alive) {
+    match (one.running_span, other.running_span) {
         (Some((first, last)), Some((other_first, other_last))) => first <= other_last && other_first <= last,
         _ => false,
     }

@@ -1,4 +1,6 @@
-//! Tracks since when each peer has reached this node without a break. This node can vouch for a peer's signatures only during that time.
+//! Tracks since when each peer's messages have arrived at this node without a gap. Such a period is called a *link*.
+//!
+//! During a link, this node sees every signature that the peer sends. Outside a link, this node may have missed signatures.
 
 use std::collections::BTreeMap;
 
@@ -20,9 +22,10 @@ struct Link {
 }
 
 impl Links {
-    /// Creates an empty set of links. Peers send two queries a slot. An outage of one slot does not break a link, because peers send their
-    /// latest signatures again.
+    /// Creates a tracker that has heard no peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
+        // Peers send a query every half slot. An outage of one slot on top of that loses no signature, because peers send their latest
+        // signatures again. So only a silence of more than one and a half slots counts as a gap.
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
@@ -32,12 +35,14 @@ impl Links {
         self.links.insert(peer, Link { since, last_heard: now });
     }
 
-    /// Continues the links that this node's previous process had just before a short restart.
-    pub(crate) fn resume(&mut self, unbroken: BTreeMap<PeerIndex, Time>, now: Time) {
-        self.links.extend(unbroken.into_iter().map(|(peer, since)| (peer, Link { since, last_heard: now })));
+    /// Takes over the links of this node's previous process after a short restart. `linked_since` has the start of each peer's link.
+    pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
+        for (peer, since) in linked_since {
+            self.links.insert(peer, Link { since, last_heard: now });
+        }
     }
 
-    /// Returns since when the peer has been linked, or `None` if the link is broken.
+    /// Returns since when the peer's queries have arrived without a gap, or `None` if the peer has been silent for too long.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_heard.0);

@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 
 use super::InstanceId;
 
-/// What the peers' reports show.
+/// Whether this node runs twice, according to its peers' reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DuplicateStatus {
     /// No peer reports that this node runs twice.
@@ -27,8 +27,8 @@ pub(crate) struct OwnDuplicates {
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// Until when this process signs nothing slashable even if peers withdraw their reports. A peer that restarts withdraws its report
-    /// only because it has forgotten the other process.
+    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer that has just
+    /// restarted has forgotten the older process, although that process may still run.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -62,14 +62,16 @@ impl OwnDuplicates {
         let timeout_ns = self.timeout_ns;
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
-        let is_newer = reports_of_older_process().count() > self.faults;
-        if is_newer {
-            let last = reports_of_older_process().map(|(_, at)| at.0).max();
-            // The process stays silent for one slot after the last report. By then a restarted peer has heard from both processes again.
-            self.silent_until = last.map(|last| Time(last.saturating_add(timeout_ns / 2)));
+        let does_older_process_run = reports_of_older_process().count() > self.faults;
+        if does_older_process_run {
+            // A peer that restarts forgets the older process. That peer needs up to a slot to hear from both processes and report again. So
+            // this process signs nothing for one slot after the latest report. The timeout of a report is two slots.
+            let slot_ns = timeout_ns / 2;
+            let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
+            self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));
         }
         let must_stay_silent = self.silent_until.is_some_and(|until| now < until);
-        let status = if is_newer || must_stay_silent {
+        let status = if does_older_process_run || must_stay_silent {
             DuplicateStatus::Newer
         } else if self.reports.len() > self.faults {
             DuplicateStatus::Older
@@ -86,12 +88,12 @@ impl OwnDuplicates {
     }
 
     /// Whether this process must sign nothing slashable.
-    pub(crate) fn forbid_signing(&self) -> bool {
+    pub(crate) fn forbids_signing(&self) -> bool {
         self.status == DuplicateStatus::Newer
     }
 
-    /// Whether more than f peers report another process, or did so a moment ago.
-    pub(crate) fn is_confirmed(&self) -> bool {
+    /// Whether this node is known to run twice. Reports of at most f peers are not enough for that.
+    pub(crate) fn runs_twice(&self) -> bool {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }
 
@@ -135,7 +137,7 @@ mod tests {
             let mut duplicates = reports(reporters);
             assert_eq!(duplicates.update(Time(0)), Some(status), "{reporters:?}");
             assert_eq!(duplicates.update(Time(0)), None, "it is said once");
-            assert_eq!(duplicates.forbid_signing(), still, "{reporters:?}");
+            assert_eq!(duplicates.forbids_signing(), still, "{reporters:?}");
         }
         assert_eq!(reports(&[]).update(Time(0)), None);
         assert_eq!(reports(&[(1, 5), (2, 5)]).update(Time(0)), None, "that is this process itself");

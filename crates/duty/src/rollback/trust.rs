@@ -1,60 +1,37 @@
-//! Whether this node's own ledger may be trusted, and what may be signed until then.
+//! Decides whether this node's slashing ledger may be trusted, and what may be signed until then.
 //!
-//! The ledger is written before a partial signature leaves the node. So no peer can have seen more than the ledger holds, unless the
-//! ledger is an old copy. At its start the node queries its peers, and what they saw raises the ledger's floors before the first
-//! permit. A single peer's claim raises the target epoch and the block slot, but only as far as a former process can have signed. A
-//! false claim therefore costs at most the duties of the epoch in which the node started, however late the claim arrives. A false
-//! source epoch would block attestations until that epoch is finalized. So raising the source, or raising any floor beyond the node's
-//! start, needs f + 1 peers, of which one is honest.
+//! The ledger is written before a partial signature leaves the node. So a peer can have seen a signature that the ledger lacks only if the
+//! ledger is an old copy. A starting node therefore asks each peer for the highest signatures that the peer has seen from it. The answer is
+//! the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. A floor is the limit at or below which the
+//! ledger refuses to sign.
 //!
-//! Any signature that no peer can report was made before a known moment: before this process began, or before the node was linked to an
-//! honest peer. [`FormerSignatures`] bounds such signatures, and the node signs only above that bound.
+//! A claim may be false. One peer alone can raise the floors of the target epoch and the block slot, but only up to what an earlier process
+//! of this node can have signed. Such a lie costs at most the duties of the epoch in which the node started. Any higher floor needs f + 1
+//! peers, of which one is honest. So does any floor of the source epoch, because a false source would block attestations until that epoch
+//! is finalized.
+//!
+//! The peers may also have missed signatures. All such signatures are older than a known moment: the start of this process, or the time
+//! since which an honest peer has received all of this node's messages. [`FormerSignatures`] gives the highest epoch and slot that can have
+//! been signed by that moment. The node signs only later epochs and slots.
+
+mod clearance;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
-use slashing::{AttestationEpochs, Behind, FormerSignatures, Signable, Watermark};
+use slashing::{AttestationEpochs, Behind, FormerSignatures, Watermark};
 
+pub(crate) use self::clearance::{ChainTime, Clearance};
+pub use self::status::{StartCheck, TrustReason};
 use super::Watermarks;
 use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
 /// How long to wait before raising the floors again after the ledger failed to write.
 const RETRY_MS: i64 = 500;
-
-/// Why a ledger is trusted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TrustReason {
-    /// The chain has not begun: nothing can have been signed.
-    BeforeGenesis,
-    /// There are no other operators.
-    Alone,
-    /// The operator vouches for the ledger.
-    Operator,
-    /// These peers reported what they have seen of this node.
-    Peers(Vec<PeerIndex>),
-    /// Too few peers replied, but two epochs have passed, so the duties of a former process are over.
-    Waited,
-}
-
-/// What a node waits for while it does not trust its ledger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StartCheck {
-    /// How many peers have reported what they saw of this node, and have been linked to it for long enough.
-    pub answered: usize,
-    /// How many peers must have answered for the ledger to be trusted.
-    pub needed: usize,
-    /// Whether peers' clocks and the beacon node's head have confirmed the time.
-    pub is_time_confirmed: bool,
-    /// The first slot for which the node signs a block, even if no further peer replies.
-    pub blocks_from: Slot,
-    /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
-    pub votes_from: Epoch,
-    /// The first epoch in which the node signs every attestation, whatever the chain has justified.
-    pub all_from: Epoch,
-}
 
 /// The number of other nodes in the cluster, and how many nodes may be faulty.
 #[derive(Clone, Copy, Debug)]
@@ -63,61 +40,49 @@ pub(crate) struct ClusterSize {
     pub(crate) faults: usize,
 }
 
-/// The highest epoch and slot for which anything can have been signed by now.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ChainTime {
-    pub(crate) epoch: Epoch,
-    pub(crate) slot: Slot,
-}
-
-/// What may be signed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Clearance {
-    /// Nothing that can be slashed.
-    Nothing,
-    /// Only messages above every signature that the ledger may lack (the first field). The stored floor (the second field) must already
-    /// cover the lacking signatures.
-    Above(FormerSignatures, Watermark),
-    /// Whatever the ledger permits.
-    Everything,
-}
-
 /// The state of the check that decides whether the ledger is trusted.
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
-    since: Time,
+    /// When the check began: at the start of this process, or when the ledger was last distrusted.
+    began: Time,
+    /// Why the ledger is trusted, or `None` while it is not trusted.
     reason: Option<TrustReason>,
     /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
     /// again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// Since when each peer has listened, for the peers whose clocks agreed with the local clock.
-    listening: BTreeMap<PeerIndex, Time>,
-    /// Since when this node has reached each peer, for the peers that report it.
-    linked: BTreeMap<PeerIndex, Time>,
-    /// The earliest time since which enough peers claim to have seen all of this node's signatures. The value stays valid if a peer
-    /// restarts or changes its reply later.
-    vouched: Option<Time>,
-    /// The latest time at which another process of this node can have signed. It is set only once the peers' clocks agree with the local
-    /// clock, because a slow local clock would cap truthful claims too low.
-    others_until: Option<Time>,
+    /// Since when each peer has been running and recording signatures. Peers whose clocks disagree with the local clock are left out.
+    listening_since: BTreeMap<PeerIndex, Time>,
+    /// Since when each peer has received this node's messages without a gap. Peers with an older release are left out.
+    linked_since: BTreeMap<PeerIndex, Time>,
+    /// The peers' claims cover every signature that this node has made after this time. The value stays valid if a peer restarts or changes
+    /// its reply later.
+    covered_since: Option<Time>,
+    /// The latest time at which another process of this node can have signed. A single peer's claim is believed only up to this time.
+    ///
+    /// `None` means that the time has yet to be read from the local clock. That waits until the peers' clocks agree with the local clock. A
+    /// slow clock would give too early a time, and true claims would not be believed.
+    others_signed_until: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
-    mute: BTreeSet<PeerIndex>,
-    /// Whether a peer claims a later source epoch than the ledger held, and too few peers confirm the claim. That source does not
-    /// become a floor, and the peers' reports are then not enough to trust the ledger.
+    unsupported: BTreeSet<PeerIndex>,
+    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. The claim may be true, so the peers' claims
+    /// are then not enough to trust the ledger.
     is_disputed: bool,
-    /// The bound on the signatures that the ledger may lack.
-    missing: Option<FormerSignatures>,
+    /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
+    lost_bound: Option<FormerSignatures>,
     /// The floor that applies to every validator, independent of peers' claims.
     common_floor: Watermark,
-    raising: Raising,
+    floor_write: FloorWrite,
 }
 
-/// The progress of raising the ledger's floors to what peers have reported.
+/// The state of the write that raises the ledger's floors. A floor is the limit at or below which the ledger refuses to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Raising {
+enum FloorWrite {
+    /// No write is needed.
     Done,
+    /// A write has to begin at this time.
     Due(Time),
+    /// The ledger is writing.
     UnderWay,
     /// The floors are being raised, and must be raised again because more became known meanwhile.
     UnderWayAgain,
@@ -134,35 +99,39 @@ pub(crate) struct Found {
 
 impl Trust {
     /// Starts the check. With a `reason`, the ledger is trusted from the beginning.
-    pub(crate) fn new(size: ClusterSize, since: Time, reason: Option<TrustReason>) -> Trust {
+    pub(crate) fn new(size: ClusterSize, began: Time, reason: Option<TrustReason>) -> Trust {
         Trust {
             size,
-            since,
+            began,
             reason,
             claims: BTreeMap::new(),
-            listening: BTreeMap::new(),
-            linked: BTreeMap::new(),
-            vouched: None,
-            others_until: None,
-            mute: BTreeSet::new(),
+            listening_since: BTreeMap::new(),
+            linked_since: BTreeMap::new(),
+            covered_since: None,
+            others_signed_until: None,
+            unsupported: BTreeSet::new(),
             is_disputed: false,
-            missing: None,
+            lost_bound: None,
             common_floor: Watermark::default(),
-            raising: Raising::Done,
+            floor_write: FloorWrite::Done,
         }
+    }
+
+    fn is_trusted(&self) -> bool {
+        self.reason.is_some()
     }
 
     /// Returns which attestations and blocks may be signed now.
     pub(crate) fn clearance(&self) -> Clearance {
         // Nothing is signed until the ledger has stored the floors that follow from the peers' claims.
-        if self.raising != Raising::Done {
+        if self.floor_write != FloorWrite::Done {
             return Clearance::Nothing;
         }
-        if self.reason.is_some() {
+        if self.is_trusted() {
             return Clearance::Everything;
         }
-        match self.missing {
-            Some(missing) => Clearance::Above(missing, self.common_floor),
+        match self.lost_bound {
+            Some(lost_bound) => Clearance::Above(lost_bound, self.common_floor),
             None => Clearance::Nothing,
         }
     }
@@ -172,221 +141,254 @@ impl Trust {
         self.claims.keys().copied()
     }
 
-    /// Whether this node still has to request its watermarks from the peer.
-    pub(crate) fn asks(&self, peer: PeerIndex) -> bool {
+    /// Whether the peer has yet to report which signatures it has seen from this node.
+    pub(crate) fn awaits_claim_of(&self, peer: PeerIndex) -> bool {
         !self.claims.contains_key(&peer)
     }
 
     /// Whether the peer does not support the protocol of the rollback check.
-    pub(crate) fn is_mute(&self, peer: PeerIndex) -> bool {
-        self.mute.contains(&peer)
+    pub(crate) fn lacks_support(&self, peer: PeerIndex) -> bool {
+        self.unsupported.contains(&peer)
     }
 
-    /// Notes since when the peer has listened; none if the peer's clock disagrees with the local clock.
+    /// Stores since when the peer has been running and recording signatures. Pass `None` if the peer's clock disagrees with the local
+    /// clock.
     pub(crate) fn set_listening_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
-                self.listening.insert(peer, since);
+                self.listening_since.insert(peer, since);
             }
             None => {
-                self.listening.remove(&peer);
+                self.listening_since.remove(&peer);
             }
         }
     }
 
-    /// Notes since when this node has reached the peer; none if the peer's release does not report that.
-    pub(crate) fn linked(&mut self, peer: PeerIndex, since: Option<Time>) {
+    /// Stores since when the peer has received this node's messages without a gap. Pass `None` if the peer's release does not report that.
+    pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
-                self.linked.insert(peer, since);
+                self.linked_since.insert(peer, since);
             }
             None => {
-                self.linked.remove(&peer);
+                self.linked_since.remove(&peer);
             }
         }
     }
 
     /// Returns the time since which the peer claims to have seen everything that this node signed.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
-        let listening = *self.listening.get(peer)?;
-        Some(self.linked.get(peer).map_or(listening, |linked| listening.max(*linked)))
+        // The peer sees a signature only if the peer is recording and this node's messages arrive. So the later time counts.
+        let listening_since = *self.listening_since.get(peer)?;
+        let Some(&linked_since) = self.linked_since.get(peer) else { return Some(listening_since) };
+        Some(listening_since.max(linked_since))
     }
 
-    /// Notes that enough peers report another process of this node. That process can have signed until now.
-    pub(crate) fn other_process_runs(&mut self) {
-        self.others_until = None;
+    /// Notes that another process of this node may have signed until now. Forgets the stored time of that process's last possible
+    /// signature, so that [`Trust::take_floors`] reads the time from the clock again.
+    pub(crate) fn note_other_process(&mut self) {
+        self.others_signed_until = None;
     }
 
-    /// Records what a peer has seen of this node. Returns true if the peer claims signatures that cannot have been made yet.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts.
     ///
-    /// Signatures that this process `sent` itself are no evidence of another process, so they are left out.
+    /// `limit` is the highest epoch and slot that this node can have signed. Returns true if the claim exceeds that limit.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
-        seen: Watermarks,
-        sent: &Watermarks,
-        present: ChainTime,
+        claimed: Watermarks,
+        sent_by_this_process: &Watermarks,
+        limit: ChainTime,
         now: Time,
     ) -> bool {
-        if !self.asks(peer) {
+        if self.claims.contains_key(&peer) {
             return false;
         }
-        let mut claims_future = false;
-        let mut claim = Watermarks::new();
-        for (key, highest) in seen {
-            let possible = present.cap_claim(highest);
+        let mut exceeds_limit = false;
+        let mut stored_claim = Watermarks::new();
+        for (key, highest) in claimed {
+            let possible = limit.cap_claim(highest);
             if possible != highest {
-                claims_future = true;
+                exceeds_limit = true;
             }
-            let not_sent_here = match sent.get(&key) {
+            // Signatures of this very process are no evidence of another process, so they are left out.
+            let by_other_process = match sent_by_this_process.get(&key) {
                 Some(sent) => possible.beyond(*sent),
                 None => possible,
             };
-            if not_sent_here != Watermark::default() {
-                claim.insert(key, not_sent_here);
+            if by_other_process != Watermark::default() {
+                stored_claim.insert(key, by_other_process);
             }
         }
-        if !claim.is_empty() {
+        if !stored_claim.is_empty() {
             self.schedule_raising(now);
         }
-        self.mute.remove(&peer);
-        self.claims.insert(peer, claim);
-        claims_future
+        self.unsupported.remove(&peer);
+        self.claims.insert(peer, stored_claim);
+        exceeds_limit
     }
 
-    /// Notes that the peer does not support the protocol of the rollback check.
+    /// Notes that the peer does not support the protocol of the rollback check, unless the peer has already sent its claim.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
-        if self.asks(peer) {
-            self.mute.insert(peer);
+        if self.awaits_claim_of(peer) {
+            self.unsupported.insert(peer);
         }
     }
 
-    /// Notes that the peer has disconnected. It may run other software when it connects again.
-    pub(crate) fn lost(&mut self, peer: PeerIndex) {
-        self.mute.remove(&peer);
+    /// Forgets that a peer lacked support for the rollback check. Call this when the peer disconnects, because it may come back with a
+    /// newer release.
+    pub(crate) fn note_disconnect(&mut self, peer: PeerIndex) {
+        self.unsupported.remove(&peer);
     }
 
     /// Forgets all claims, so that the next queries request the watermarks from every peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
-        self.vouched = None;
+        self.covered_since = None;
     }
 
     /// Distrusts the ledger again, as if the node had started now.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
-        self.other_process_runs();
+        self.note_other_process();
         self.reason = None;
-        self.missing = None;
+        self.lost_bound = None;
         self.is_disputed = false;
-        self.since = now;
+        self.began = now;
     }
 
-    /// Advances the rollback check: determines which signatures the ledger may lack, and schedules a floor above them. Returns the reason
-    /// for trusting the ledger, only in the call in which the ledger becomes trusted.
-    pub(crate) fn settle(&mut self, time: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // The clock is checked even while the ledger is trusted. If a peer disputes the ledger later, the start limits then count from the
-        // first confirmation of the clock, and not from the dispute.
-        let confirmed_at = time.confirmed_at(self.size.faults, now, window);
-        if self.reason.is_some() {
+    /// Advances the rollback check. Returns the reason for trusting the ledger if this call has made the ledger trusted.
+    pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
+        // The clock is checked even while the ledger is trusted. If a peer disputes the ledger later, the limits on signing then count from
+        // the first confirmation of the clock, and not from the dispute.
+        let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
+        if self.is_trusted() {
             return None;
         }
-        let vouched_since = earliest(self.vouched, self.peers_vouch_since(now, window));
-        self.vouched = vouched_since;
-        let previous_end =
-            confirmed_at.and_then(|at| self.previous_process_end(vouched_since.is_some(), at, now, window));
-        let undisputed = if self.is_disputed { None } else { vouched_since };
-        // Only signatures from before `until` can be missing from both the ledger and the peers' claims.
-        let Some(until) = earliest(undisputed, previous_end) else {
-            self.missing = None;
+        self.covered_since = earliest(self.covered_since, self.peers_vouch_since(now, window));
+        let Some(lost_until) = self.latest_time_of_lost_signature(clock_confirmed_at, now, window) else {
+            self.lost_bound = None;
             return None;
         };
-        let missing = former_signatures(until, window);
-        let present = window.slot_at(now);
-        let is_before_genesis = until < window.slot_start(Slot(0));
-        let is_waiting = !is_before_genesis && now < after(until, 2 * window.epoch_ns());
-        // Attestations are accepted for an epoch, so a target in the previous epoch still matters.
-        let is_recent =
-            !is_before_genesis && missing.last_target().0 + 1 >= window.spec().epoch_of(present).0;
-        if is_waiting || is_recent {
-            // The floor depends on the clock, so nothing is stored or signed until the time is confirmed.
-            if confirmed_at.is_none() {
-                self.missing = None;
+        // Nothing can have been signed before genesis.
+        if lost_until >= window.slot_start(Slot(0)) {
+            let lost_bound = former_signatures(lost_until, window);
+            let current_slot = window.slot_at(now);
+            // The ledger is trusted only two epochs after the last signature that it may have lost.
+            let must_wait = now < after(lost_until, 2 * window.epoch_ns());
+            // Attestations are accepted for an epoch, so a target in the previous epoch still matters.
+            let is_target_recent = lost_bound.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
+            if must_wait || is_target_recent {
+                // The floor depends on the clock, so nothing is stored or signed until the time is confirmed.
+                if clock_confirmed_at.is_none() {
+                    self.lost_bound = None;
+                    return None;
+                }
+                self.lost_bound = Some(lost_bound);
+                self.raise_common_floor(lost_bound.floor_in(current_slot), now);
+            }
+            if must_wait {
                 return None;
             }
-            self.missing = Some(missing);
-            let floor = self.common_floor.raised_to(missing.floor_in(present));
-            if floor != self.common_floor {
-                self.common_floor = floor;
-                self.schedule_raising(now);
-            }
         }
-        if is_waiting {
-            return None;
-        }
-        let reason = match vouched_since {
-            Some(_) => TrustReason::Peers(self.answered().collect()),
-            None => TrustReason::Waited,
+        let have_peers_vouched = self.covered_since.is_some();
+        let reason = if have_peers_vouched {
+            TrustReason::Peers(self.answered().collect())
+        } else {
+            TrustReason::Waited
         };
         self.reason = Some(reason);
         self.reason.clone()
     }
 
+    /// Returns the latest time at which this node can have made a signature that is neither in the ledger nor in the peers' claims. Returns
+    /// `None` while no such time is known.
+    fn latest_time_of_lost_signature(
+        &self,
+        clock_confirmed_at: Option<Time>,
+        now: Time,
+        window: &Window,
+    ) -> Option<Time> {
+        // Later signatures are in the peers' claims. But disputed claims prove nothing.
+        let limit_from_claims = if self.is_disputed { None } else { self.covered_since };
+        // Later signatures come from this process, and so are in the ledger.
+        let have_peers_vouched = self.covered_since.is_some();
+        let limit_from_start =
+            clock_confirmed_at.and_then(|at| self.previous_process_end(have_peers_vouched, at, now, window));
+        earliest(limit_from_claims, limit_from_start)
+    }
+
+    /// Raises the floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
+    fn raise_common_floor(&mut self, floor: Watermark, now: Time) {
+        let raised = self.common_floor.raised_to(floor);
+        if raised != self.common_floor {
+            self.common_floor = raised;
+            self.schedule_raising(now);
+        }
+    }
+
     /// Returns the progress of the rollback check for the operator, or `None` once the ledger is trusted.
-    pub(crate) fn check(&self, time: &Clocks, window: &Window) -> Option<StartCheck> {
-        if self.reason.is_some() {
+    pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
+        if self.is_trusted() {
             return None;
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        let has_long_link = |peer: &&PeerIndex| {
-            self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.since)
+        // A peer counts as having answered if it has seen this node's signatures for a whole epoch before the check began.
+        let has_seen_enough = |peer: &&PeerIndex| {
+            self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.began)
         };
-        // A cluster that tolerates no faulty node assumes that a former process ran on for an epoch, and waits for two epochs.
-        let waits_ns = if self.size.faults == 0 { 2 * epoch_ns } else { 0 };
-        let runs_on_ns = waits_ns / 2;
-        let missing =
-            self.missing.unwrap_or_else(|| former_signatures(after(self.since, runs_on_ns), window));
-        let first_slot = window.slot_at(after(self.since, waits_ns));
-        let end_of_limits = after(self.since, runs_on_ns + 2 * epoch_ns - 1);
-        let last_limited = spec.epoch_of(window.slot_at(end_of_limits));
+        let mut former_process_end = self.began;
+        let mut signing_from = self.began;
+        let mut limits_ns = 2 * epoch_ns;
+        if self.size.faults == 0 {
+            // A cluster that tolerates no faulty node assumes that a former process ran for one more epoch, and waits for two epochs.
+            former_process_end = after(self.began, epoch_ns);
+            signing_from = after(self.began, 2 * epoch_ns);
+            limits_ns += epoch_ns;
+        }
+        let lost_bound = self.lost_bound.unwrap_or_else(|| former_signatures(former_process_end, window));
+        let first_slot = window.slot_at(signing_from);
+        let last_limited_epoch = spec.epoch_of(window.slot_at(after(self.began, limits_ns - 1)));
         Some(StartCheck {
-            answered: self.claims.keys().filter(has_long_link).count(),
+            answered: self.claims.keys().filter(has_seen_enough).count(),
             needed: self.size.faults + 1,
-            is_time_confirmed: time.has_been_confirmed(),
-            blocks_from: Slot(missing.last_slot().0.saturating_add(1)).max(first_slot),
-            votes_from: Epoch(missing.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
-            all_from: Epoch(last_limited.0.saturating_add(1)),
+            is_time_confirmed: clocks.has_been_confirmed(),
+            blocks_from: Slot(lost_bound.last_slot().0.saturating_add(1)).max(first_slot),
+            votes_from: Epoch(lost_bound.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
+            all_from: Epoch(last_limited_epoch.0.saturating_add(1)),
         })
     }
 
     /// Returns the time since which the peers' replies cover everything that this node signed. Returns `None` while too few peers have
     /// replied, or during the short grace period for the remaining peers.
     fn peers_vouch_since(&self, now: Time, window: &Window) -> Option<Time> {
-        let are_all_heard = self.claims.len() + self.mute.len() == self.size.others;
+        let are_all_heard = self.claims.len() + self.unsupported.len() == self.size.others;
         if !are_all_heard && now < self.grace_until(window) {
             return None;
         }
-        let mut since: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
-        since.sort_unstable();
-        // One of the f + 1 peers with the longest links is honest, and has seen every signature since this time.
-        let linked = *since.get(self.size.faults)?;
-        // If all peers have replied, every signature that reached any peer is covered, even if links were broken. The replies then cover
-        // the time since the last peer began to listen.
-        let listening: Vec<Time> =
-            self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
-        if let Some(latest) = listening.iter().max()
-            && listening.len() == self.size.others
-        {
-            return Some(linked.min(*latest));
+        let mut vouched_times: Vec<Time> =
+            self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
+        vouched_times.sort_unstable();
+        // f + 1 peers claim to have seen every signature since this time, and one of these peers is honest.
+        let honest_peer_since = *vouched_times.get(self.size.faults)?;
+        let recording_times: Vec<Time> =
+            self.claims.keys().filter_map(|peer| self.listening_since.get(peer)).copied().collect();
+        let have_all_replied = recording_times.len() == self.size.others;
+        if !have_all_replied {
+            return Some(honest_peer_since);
         }
-        Some(linked)
+        // A signature that reached any recording peer is in that peer's claim. So gaps in single connections do not matter, and the
+        // claims cover all the time in which every peer was recording.
+        let all_recording_since = recording_times.into_iter().max();
+        earliest(Some(honest_peer_since), all_recording_since)
     }
 
     /// Returns the time by which all former processes of this node had ended, or `None` while that is not known.
     ///
-    /// A former process that still runs counts as a faulty node. A cluster that tolerates no faulty node therefore waits two epochs for
-    /// that process to end, unless peers could report the process.
+    /// Normally this is when the check began, because a former process that still runs counts as one of the f faulty nodes. A cluster with
+    /// f = 0 cannot afford that. Unless its peers could report such a process, the node assumes that the process ran for one more epoch.
+    /// The node relies on that assumption only after two epochs.
     fn previous_process_end(
         &self,
         can_peers_tell: bool,
@@ -396,13 +398,13 @@ impl Trust {
     ) -> Option<Time> {
         let epoch_ns = window.epoch_ns();
         let slot_ns = window.slot_ns();
-        let may_run_on = self.size.faults == 0 && !can_peers_tell;
-        if may_run_on && now < after(self.since, 2 * epoch_ns) {
+        let assumes_overlap = self.size.faults == 0 && !can_peers_tell;
+        if assumes_overlap && now < after(self.began, 2 * epoch_ns) {
             return None;
         }
-        let ended = if may_run_on { after(self.since, epoch_ns) } else { self.since };
-        let is_past = now >= after(ended, 2 * epoch_ns);
-        if is_past {
+        let ended = if assumes_overlap { after(self.began, epoch_ns) } else { self.began };
+        // Two epochs later, the former process's duties are over, so the correction below is no longer needed.
+        if now >= after(ended, 2 * epoch_ns) {
             return Some(ended);
         }
         // The start time came from a clock that was not confirmed yet, and may have been slow. So the former process is assumed to
@@ -412,32 +414,38 @@ impl Trust {
 
     /// Returns until when the node waits for the replies of all peers, before it settles for f + 1 replies.
     fn grace_until(&self, window: &Window) -> Time {
-        after(self.since, window.slot_ns() / 12)
+        // The grace period is a twelfth of a slot, which is one second on mainnet.
+        let grace_ns = window.slot_ns() / 12;
+        after(self.began, grace_ns)
     }
 
     /// Schedules raising the ledger's floors. If a write is under way, another write follows it.
     fn schedule_raising(&mut self, now: Time) {
-        self.raising = match self.raising {
-            Raising::Done | Raising::Due(_) => Raising::Due(now),
-            Raising::UnderWay | Raising::UnderWayAgain => Raising::UnderWayAgain,
+        self.floor_write = match self.floor_write {
+            FloorWrite::Done | FloorWrite::Due(_) => FloorWrite::Due(now),
+            FloorWrite::UnderWay | FloorWrite::UnderWayAgain => FloorWrite::UnderWayAgain,
         };
     }
 
-    /// Returns the floors to which the ledger has to be raised now, if any. Pass the outcome to [`Trust::raised`]. Call this only while the
-    /// peers' clocks agree with the local clock.
+    /// Begins the write that raises the ledger's floors, if such a write is due. Returns each validator's new floor. The caller writes the
+    /// floors, and passes the outcome to [`Trust::finish_raising`].
+    ///
+    /// Call this only while the peers' clocks agree with the local clock.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        let others_until = *self.others_until.get_or_insert(now);
-        if !matches!(self.raising, Raising::Due(at) if now >= at) {
+        // The clock is confirmed now. So the first call fixes the time up to which another process can have signed.
+        let others_signed_until = *self.others_signed_until.get_or_insert(now);
+        let FloorWrite::Due(due_at) = self.floor_write else { return None };
+        if now < due_at {
             return None;
         }
-        self.raising = Raising::UnderWay;
+        self.floor_write = FloorWrite::UnderWay;
         let common = self.common_floor;
-        let former = former_signatures(others_until, window);
+        let former = former_signatures(others_signed_until, window);
         let mut floors = Vec::new();
         for key in validators {
             let floor = self.claimed_floor(&key, former).raised_to(common);
@@ -448,33 +456,38 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether a peer claims a source epoch that is later than both the ledger's source and the source that f + 1 peers confirm.
+    /// Whether a peer claims a source epoch for the validator that nothing confirms. A source is confirmed if the ledger has it, or if f +
+    /// 1 peers claim it.
     fn disputes_source(&self, validator: &Behind) -> bool {
-        let source_of = |mark: &Watermark| mark.vote.map(|vote| vote.source);
-        let claims = self.claims.values().filter_map(|claim| claim.get(&validator.key));
-        let highest_claimed = claims.filter_map(source_of).max();
-        let highest_known = source_of(&validator.ledger).max(Some(self.agreed_source(&validator.key)));
-        highest_claimed > highest_known
+        let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
+        let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
+        let mut claimed_votes = self.claims.values().filter_map(|claim| claim.get(&validator.key)?.vote);
+        claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's floor that follows from peers' claims. A single peer is believed only up to what former processes can have
-    /// signed.
+    /// Returns the highest epochs and slot that the validator has signed according to the peers, as far as the peers are believed.
+    ///
+    /// One peer is believed about the target and the slot, up to the bound `former`. The source always needs f + 1 peers.
     fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
-        let targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target));
-        let target = self.accepted_claim(targets.collect(), former.last_target());
-        Watermark {
-            vote: target.map(|target| AttestationEpochs { source: self.agreed_source(key), target }),
-            block: self
-                .accepted_claim(claims().filter_map(|claim| claim.block).collect(), former.last_slot()),
-        }
+        let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
+        let claimed_slots = claims().filter_map(|claim| claim.block).collect();
+        let believed_target = self.highest_believed(claimed_targets, former.last_target());
+        let believed_slot = self.highest_believed(claimed_slots, former.last_slot());
+        let vote =
+            believed_target.map(|target| AttestationEpochs { source: self.agreed_source(key), target });
+        Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the epoch or slot to accept from the peers' claims. A single claim counts only up to `limit`. A higher value needs f + 1
-    /// claims that reach it.
-    fn accepted_claim<T: Copy + Ord>(&self, claims: Vec<T>, limit: T) -> Option<T> {
-        let highest_capped = claims.iter().max().map(|highest| limit.min(*highest));
-        highest_capped.max(self.reached_by_honest_peer(claims))
+    /// Returns the highest epoch or slot that this node believes, given one claimed value per peer. One peer is believed up to `limit`.
+    /// Above that limit, f + 1 peers must agree.
+    fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
+        let highest = *claimed.iter().max()?;
+        let on_one_peers_word = highest.min(limit);
+        match self.reached_by_honest_peer(claimed) {
+            Some(confirmed) => Some(on_one_peers_word.max(confirmed)),
+            None => Some(on_one_peers_word),
+        }
     }
 
     /// Returns the highest source epoch that f + 1 peers claim for the validator, or epoch 0. At least one of these peers is honest.
@@ -483,104 +496,85 @@ impl Trust {
         self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))
     }
 
-    /// Returns the highest value that f + 1 claims reach, so that an honest peer's claim is among them.
-    fn reached_by_honest_peer<T: Ord>(&self, mut claims: Vec<T>) -> Option<T> {
-        claims.sort_unstable();
-        claims.into_iter().rev().nth(self.size.faults)
+    /// Skips the f highest values, which may all be lies, and returns the next highest. An honest peer has claimed at least that value.
+    fn reached_by_honest_peer<T: Ord>(&self, mut claimed: Vec<T>) -> Option<T> {
+        claimed.sort_unstable();
+        claimed.into_iter().rev().nth(self.size.faults)
     }
 
-    /// Processes the outcome of raising the floors, and returns what the peers' claims have revealed. `behind` lists the validators for
-    /// which the ledger was or may be behind. It is `None` if the ledger could not write.
-    pub(crate) fn raised(&mut self, behind: Option<Vec<Behind>>, now: Time, window: &Window) -> Found {
-        self.raising = match (self.raising, &behind) {
-            (_, None) => Raising::Due(now.plus_ms(RETRY_MS)),
-            (Raising::UnderWayAgain, _) => Raising::Due(now),
-            _ => Raising::Done,
+    /// Handles the outcome of the write that raises the floors, and returns what the peers' claims have revealed.
+    ///
+    /// `outcome` lists the validators for which the ledger may have lacked signatures. It is `None` if the write has failed.
+    pub(crate) fn finish_raising(
+        &mut self,
+        outcome: Option<Vec<Behind>>,
+        now: Time,
+        window: &Window,
+    ) -> Found {
+        let Some(possibly_behind) = outcome else {
+            self.floor_write = FloorWrite::Due(now.plus_ms(RETRY_MS));
+            return Found::default();
         };
-        let claims_more = |claim: &Watermarks, validator: &Behind| {
-            claim
-                .get(&validator.key)
-                .is_some_and(|highest| validator.ledger.raised_to(*highest) != validator.ledger)
+        self.floor_write = if self.floor_write == FloorWrite::UnderWayAgain {
+            FloorWrite::Due(now)
+        } else {
+            FloorWrite::Done
         };
-        let mut behind = behind.unwrap_or_default();
-        let is_disputed = behind.iter().any(|validator| self.disputes_source(validator));
-        behind.retain(|validator| {
-            validator.is_certain() && self.claims.values().any(|claim| claims_more(claim, validator))
-        });
-        let is_claimant = |claim: &Watermarks| behind.iter().any(|validator| claims_more(claim, validator));
-        let claimants = self.claims.iter().filter(|(_, claim)| is_claimant(claim)).map(|(peer, _)| *peer);
-        let found = Found { claimants: claimants.collect(), behind };
-        if is_disputed {
+        if possibly_behind.iter().any(|validator| self.disputes_source(validator)) {
             self.is_disputed = true;
             // A dispute revokes the trust only in the first two epochs after the start. Later, a former process's signatures no longer
             // concern current duties.
-            if now < after(self.since, 2 * window.epoch_ns()) {
+            if now < after(self.began, 2 * window.epoch_ns()) {
                 self.reason = None;
             }
         }
-        found
+        self.find_lost_signatures(possibly_behind)
+    }
+
+    /// Selects the validators for which a peer claims a signature that the ledger certainly lacked. Also finds the peers that claim so.
+    fn find_lost_signatures(&self, mut validators: Vec<Behind>) -> Found {
+        validators.retain(|validator| {
+            validator.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, validator))
+        });
+        let mut claimants = Vec::new();
+        for (peer, claim) in &self.claims {
+            if validators.iter().any(|validator| exceeds_ledger(claim, validator)) {
+                claimants.push(*peer);
+            }
+        }
+        Found { behind: validators, claimants }
     }
 
     /// Returns the next time at which the check must run even if no input arrives.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
-        let retry = match self.raising {
-            Raising::Due(at) if at > now => Some(at),
+        let retry_at = match self.floor_write {
+            FloorWrite::Due(at) if at > now => Some(at),
             _ => None,
         };
-        let next_slot = window.slot_start(Slot(window.slot_at(now).0.saturating_add(1)));
-        let waiting = [self.grace_until(window), next_slot].into_iter().filter(|at| *at > now).min();
-        if self.reason.is_some() {
-            return retry;
+        if self.is_trusted() {
+            return retry_at;
         }
-        earliest(retry, waiting)
+        let next_slot_start = window.slot_start(Slot(window.slot_at(now).0.saturating_add(1)));
+        let next_check_at =
+            [self.grace_until(window), next_slot_start].into_iter().filter(|at| *at > now).min();
+        earliest(retry_at, next_check_at)
     }
 }
 
-impl Clearance {
-    /// Whether the attestation or block may be signed now.
-    pub(crate) fn allows(self, what: Signable) -> bool {
-        match self {
-            Clearance::Nothing => false,
-            Clearance::Above(missing, stored) => covers(stored, missing, what) && missing.allow(what),
-            Clearance::Everything => true,
-        }
-    }
-
-    /// Whether the attestation waits only for the chain to justify a later epoch.
-    pub(crate) fn lacks_source(self, what: Signable) -> bool {
-        match (self, what) {
-            (Clearance::Above(missing, stored), Signable::Attestation { target, .. }) => {
-                covers(stored, missing, what) && target > missing.last_target() && !missing.allow(what)
-            }
-            _ => false,
-        }
-    }
+/// Whether a peer's claim has a higher source, target or slot for the validator than the ledger had.
+fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
+    let Some(claimed) = claim.get(&validator.key) else { return false };
+    validator.ledger.raised_to(*claimed) != validator.ledger
 }
 
-/// Whether the stored floor covers all signatures that the ledger may lack. Only signatures of the kind of `what` are considered.
-fn covers(stored: Watermark, missing: FormerSignatures, what: Signable) -> bool {
-    match what {
-        Signable::Attestation { .. } => stored.vote.is_some_and(|vote| vote.target >= missing.last_target()),
-        Signable::Block { .. } => stored.block >= Some(missing.last_slot()),
-    }
-}
-
-impl ChainTime {
-    /// Caps a peer's claim at the epoch and slot that can have been signed by now.
-    fn cap_claim(self, seen: Watermark) -> Watermark {
-        let vote = seen.vote.map(|vote| AttestationEpochs {
-            source: vote.source.min(vote.target).min(self.epoch),
-            target: vote.target.min(self.epoch),
-        });
-        Watermark { vote, block: seen.block.map(|slot| slot.min(self.slot)) }
-    }
-}
-
-/// Returns the bound on what can have been signed up to the local time `until`.
+/// Returns the highest epoch and slot that can have been signed up to the local time `until`.
 fn former_signatures(until: Time, window: &Window) -> FormerSignatures {
-    // A clock that agrees with peers' clocks may still be behind by the tolerance, and the former process's clock may have been ahead.
-    let margin_ns = clocks::tolerance_ns(window) + window.slot_ns() / 12;
-    FormerSignatures::by(window.slot_at(after(until, margin_ns)), window.spec().slots_per_epoch.max(1))
+    // The local clock may be behind the peers' clocks by the tolerance.
+    let own_lag_ns = clocks::tolerance_ns(window);
+    // The former process's clock may have been ahead. A twelfth of a slot, one second on mainnet, allows for that.
+    let former_lead_ns = window.slot_ns() / 12;
+    let latest_slot = window.slot_at(after(until, own_lag_ns + former_lead_ns));
+    FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))
 }
 
 /// Returns the earlier of two times, ignoring a time that is `None`.

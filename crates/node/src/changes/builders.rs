@@ -14,13 +14,15 @@ pub(super) fn own_report(context: &Context) -> BuilderReport {
 /// Adopts a newer list of builders if enough peers report it. Updates the status with the peers whose builders differ, and with whether the
 /// cluster still lacks a list.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
-    let own = context.chain.config.builders.list();
-    if let Some(later) = reports.later_list(&own, context.lock.definition.operators.len()) {
-        adopt(context, later)?;
-    }
     let builders = &context.chain.config.builders;
-    let is_settled = builders.list().is_agreed() || !builders.own.is_empty();
-    let are_unlisted = builders.are_wanted && !is_settled;
+    let present_list = builders.list();
+    if let Some(newer_list) = reports.later_list(&present_list, context.lock.definition.operators.len()) {
+        adopt(context, newer_list)?;
+    }
+    let has_cluster_list = builders.list().is_agreed();
+    let has_builders_in_settings = !builders.own.is_empty();
+    let has_any_list = has_cluster_list || has_builders_in_settings;
+    let are_unlisted = builders.are_wanted && !has_any_list;
     let differing = reports.differing_from(&own_report(context));
     let mut status = context.status.builders.lock();
     status.are_unlisted = are_unlisted;

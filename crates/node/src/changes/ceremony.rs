@@ -350,8 +350,12 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     // configured passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
-        let is_needed =
-            custody::KeyCeremony::needs(&configured, &lock_rotation.journal(), &context.key, plan.id());
+        let is_needed = custody::KeyCeremony::needs_passphrase(
+            &configured,
+            &lock_rotation.journal(),
+            &context.key,
+            plan.id(),
+        );
         if is_needed { Some(configured) } else { None }
     });
     let newcomers = newcomer_addresses(content, lock);

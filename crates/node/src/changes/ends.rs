@@ -1,4 +1,4 @@
-//! Stores the proofs that this node's cluster locks have ended. The rules are in `change::Ends`.
+//! Stores the proofs that this node's cluster locks were replaced. The rules are in `change::Ends`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// The node's knowledge of which of its locks have ended. All clones share one state.
+/// The node's proofs that its present or former locks were replaced by a change. All clones share one state.
 #[derive(Clone)]
 pub(crate) struct KnownEnds {
     data: DataDirectory,
@@ -17,12 +17,16 @@ pub(crate) struct KnownEnds {
 }
 
 impl KnownEnds {
+    /// Reads the node's proofs from the data directory.
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 stored void changes in a file that backups lack. Writing the ends again moves them into a file that backups
-        // include.
-        known.update(|ends| !ends.void_changes().is_empty());
+        // Release 0.3.0 stored the abandoned changes in a file that backups lack. The file of proofs is part of backups. So that file
+        // is written again if there are abandoned changes.
+        let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
+        if has_abandoned_changes {
+            known.write_to_disk(&known.ends.borrow(), true);
+        }
         Ok(known)
     }
 
@@ -30,44 +34,55 @@ impl KnownEnds {
         self.ends.subscribe()
     }
 
-    /// Verifies and adds the evidence from another node, and stores it if it is new.
-    pub(super) fn take(&self, evidence: &Evidence) -> Result<(), Refusal> {
-        let mut result = Ok(false);
-        self.update(|ends| {
-            result = ends.take_evidence(evidence);
-            result == Ok(true)
+    /// Verifies another node's proofs that locks were replaced, and adds them to this node's proofs. New proofs are written to disk.
+    pub(super) fn add_evidence(&self, evidence: &Evidence) -> Result<(), Refusal> {
+        let mut outcome = Ok(());
+        self.update(|proofs| match proofs.take_evidence(evidence) {
+            Ok(is_new) => is_new,
+            Err(refusal) => {
+                outcome = Err(refusal);
+                false
+            }
         });
-        result.map(drop)
+        outcome
     }
 
     /// Copies the reports of finished changes from the board, because the board is deleted at the switch to the next lock.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        let evidence =
-            Evidence { reports: board.reports(), removals: board.finished_suggestions().cloned().collect() };
+        // Among these suggestions, `add_evidence` keeps those that remove operators.
+        let removals = board.suggestions_with_new_shares().cloned().collect();
+        let evidence = Evidence { reports: board.reports(), removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
-        let _ = self.take(&evidence);
-        for own in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
-            if let Body::Changed { id, last_epoch } = own.body {
-                self.update(|ends| ends.report(End { last_epoch, id }));
+        let _ = self.add_evidence(&evidence);
+        // This node's report on the board covers only the present lock. Former locks with the same key shares need that report too.
+        for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
+            if let Body::Changed { id, last_epoch } = own_report.body {
+                self.update(|proofs| proofs.report(End { last_epoch, id }));
             }
         }
     }
 
-    /// Applies `change` to the ends, and writes them to disk if it returns true. If the write fails, the node still obeys the new ends, and
-    /// retries the write at the next call.
-    fn update(&self, change: impl FnOnce(&mut Ends) -> bool) {
-        self.ends.send_if_modified(|ends| {
-            let is_new = change(ends);
-            if is_new || self.needs_write.load(Ordering::SeqCst) {
-                let failure = store::ends::write(&self.data, ends).err();
-                self.needs_write.store(failure.is_some(), Ordering::SeqCst);
-                if let Some(error) = failure
-                    && is_new
-                {
-                    tracing::warn!(topic = "change", %error, "cannot store the end of a cluster lock");
-                }
+    /// Lets `modify` change the proofs. `modify` returns whether it has changed anything, and changed proofs are written to disk.
+    ///
+    /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
+    fn update(&self, modify: impl FnOnce(&mut Ends) -> bool) {
+        self.ends.send_if_modified(|proofs| {
+            let has_changed = modify(proofs);
+            if has_changed || self.needs_write.load(Ordering::SeqCst) {
+                self.write_to_disk(proofs, has_changed);
             }
-            is_new
+            has_changed
         });
+    }
+
+    /// Writes the proofs to disk, and remembers a failure for a retry. Only the failure of a first attempt is logged.
+    fn write_to_disk(&self, proofs: &Ends, is_first_attempt: bool) {
+        let result = store::ends::write(&self.data, proofs);
+        self.needs_write.store(result.is_err(), Ordering::SeqCst);
+        if let Err(error) = result
+            && is_first_attempt
+        {
+            tracing::warn!(topic = "change", %error, "cannot store the end of a cluster lock");
+        }
     }
 }

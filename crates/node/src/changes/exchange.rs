@@ -41,14 +41,14 @@ pub(super) struct Exchange {
     asking: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
     /// This node's question at the last call of `ask_if_due`, to detect new statements.
-    own: Option<Question>,
+    previous_question: Option<Question>,
     /// The builders that the peers have reported in their questions.
     builder_reports: PeerReports,
 }
 
 /// When a connected peer was last asked, and when to ask it again.
 struct Peer {
-    asked: Option<Instant>,
+    asked_at: Option<Instant>,
     is_asking: bool,
     /// The time from the last question to the next.
     pause: Duration,
@@ -67,7 +67,7 @@ impl Exchange {
             questions,
             asking: JoinSet::new(),
             peers: BTreeMap::new(),
-            own: None,
+            previous_question: None,
             builder_reports: PeerReports::default(),
         })
     }
@@ -76,10 +76,13 @@ impl Exchange {
         &self.builder_reports
     }
 
+    /// Waits for a peer's question, or for the answer to one of this node's questions.
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
             Some(question) = self.questions.recv() => Event::Asked(question),
+            // If an asking task has panicked, the pattern fails, and this call waits only for a question.
             Some(Ok(answer)) = self.asking.join_next() => answer,
+            // The host has shut down and no answer is ready, so there is no event to return.
             else => std::future::pending().await,
         }
     }
@@ -95,15 +98,17 @@ impl Exchange {
         }
     }
 
-    fn answer_question(&mut self, asked: joining::Question, board: &Board) {
-        let Ok(question) = serde_json::from_slice::<Question>(&asked.bytes) else { return };
-        // The question shows statements that this node lacks, so this node asks that peer soon.
+    /// Sends a peer the statements that it lacks. The request's bytes are a [`Question`], which lists the statements that the peer has.
+    fn answer_question(&mut self, request: joining::Question, board: &Board) {
+        let Ok(question) = serde_json::from_slice::<Question>(&request.bytes) else { return };
+        // If the peer lists statements that this node lacks, this node asks that peer soon.
         if question.has_more_than(&Question::of(board)) {
-            self.peers.entry(asked.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
+            self.peers.entry(request.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
         }
-        self.builder_reports.note(asked.from, question.builders.clone());
-        let answer = serde_json::to_vec(&question.answer(board));
-        asked.answer(answer.expect("statements always make JSON"));
+        self.builder_reports.note(request.from, question.builders.clone());
+        let missing_statements = question.answer(board);
+        let response = serde_json::to_vec(&missing_statements).expect("statements always make JSON");
+        request.answer(response);
     }
 
     /// Adds the statements of a peer's answer to the board, and stores those that are new. `answer` is `None` if the peer gave none.
@@ -135,33 +140,44 @@ impl Exchange {
         Ok(())
     }
 
-    /// Sends a question to each connected peer whose pause is over. A question also lists this node's statements, so all peers are asked
-    /// soon after this node gets a new statement.
+    /// Asks each connected peer whose pause is over for the statements that this node lacks.
+    ///
+    /// The question lists this node's statements. A peer that sees a new statement in that list asks for it in turn. So whenever this node
+    /// gets a new statement, the pauses of all peers are cut short.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
-        let mut own = Question::of(board);
-        own.builders = Some(builders);
+        let mut question = Question::of(board);
+        question.builders = Some(builders);
         let connected = self.cluster.connected();
         let now = Instant::now();
-        let has_news = self.own.as_ref() != Some(&own);
+        let has_question_changed = self.previous_question.as_ref() != Some(&question);
         self.peers.retain(|index, peer| connected.contains(index) || peer.is_asking);
         for index in connected {
-            let peer =
-                self.peers.entry(index).or_insert(Peer { asked: None, is_asking: false, pause: LEAST_PAUSE });
-            if has_news {
+            let peer = self.peers.entry(index).or_insert(Peer {
+                asked_at: None,
+                is_asking: false,
+                pause: LEAST_PAUSE,
+            });
+            if has_question_changed {
                 peer.pause = LEAST_PAUSE;
             }
-            if peer.is_asking || peer.asked.is_some_and(|asked| now < asked + peer.pause) {
-                continue;
+            let is_pause_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.pause);
+            if is_pause_over && !peer.is_asking {
+                // The peer is now up to date, so the long pause applies until something changes.
+                *peer = Peer { asked_at: Some(now), is_asking: true, pause: QUIET_PAUSE };
+                self.send_question(index, &question);
             }
-            *peer = Peer { asked: Some(now), is_asking: true, pause: QUIET_PAUSE };
-            let host = Arc::clone(&self.host);
-            let question = serde_json::to_vec(&own).expect("a list always makes JSON");
-            self.asking.spawn(async move {
-                let answer = host.ask(index, &question).await.ok();
-                Event::Answered(index, answer.and_then(|answer| parse_statements(&answer)))
-            });
         }
-        self.own = Some(own);
+        self.previous_question = Some(question);
+    }
+
+    /// Sends the question in the background. The answer comes back as an [`Event`].
+    fn send_question(&mut self, peer: PeerIndex, question: &Question) {
+        let host = Arc::clone(&self.host);
+        let request = serde_json::to_vec(question).expect("a list always makes JSON");
+        self.asking.spawn(async move {
+            let response = host.ask(peer, &request).await.ok();
+            Event::Answered(peer, response.and_then(|json| parse_statements(&json)))
+        });
     }
 }
 

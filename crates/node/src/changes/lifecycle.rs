@@ -41,7 +41,7 @@ pub(super) async fn run(
     );
     let mut jobs = Jobs::new(Arc::clone(&recovery));
     let mut texts = Texts::new(Arc::clone(&recovery));
-    let mut ends = context.ends.watch();
+    let mut replacement_proofs = context.ends.watch();
     let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
     let mut reading = read(Duration::ZERO).await;
@@ -51,14 +51,16 @@ pub(super) async fn run(
             now: context.clock.now(),
             unix_s: unix_now(),
             disk: &reading.disk,
-            ends: &ends.borrow_and_update().clone(),
+            ends: &replacement_proofs.borrow_and_update().clone(),
             operators: &context.heard.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             slashed: &brake.borrow_and_update().slashed.clone(),
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        context.host.set_promised(reading.disk.promised.is_some() || findings.shares.last_epoch().is_some());
+        // The host announces these three facts to the peers.
+        let do_shares_expire = reading.disk.promised.is_some() || findings.shares.last_epoch().is_some();
+        context.host.set_promised(do_shares_expire);
         context.host.set_backup(reading.disk.has_backup);
         context.host.set_next_lock(reading.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
         jobs.keep_only(&actions);
@@ -69,20 +71,28 @@ pub(super) async fn run(
         // A switch must happen at a precise moment between two slots. So disk reads and jobs run in the background, and never delay a step.
         tokio::select! {
             fresh = &mut next_reading => {
-                reading = fresh.keep_promise_of(&reading);
+                reading = fresh.with_last_epoch_fallback(&reading);
                 next_reading = read(PAUSE);
             }
-            () = context.clock.until(wake.map_or(0, |wake| wake.0)), if wake.is_some() => {}
+            () = sleep_until_wake(&context, wake) => {}
             () = jobs.finish_one() => {
                 // The job may have verified the next lock, which the next step should know before the disk is read again.
                 if reading.disk.next.is_some() {
                     reading.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }
             }
-            Ok(()) = ends.changed() => {}
+            Ok(()) = replacement_proofs.changed() => {}
             Ok(()) = other_shares.changed() => {}
             Ok(()) = brake.changed() => {}
         }
+    }
+}
+
+/// Waits until the time that a step has asked for. Waits for ever if the step has asked for none.
+async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
+    match wake {
+        Some(time) => context.clock.until(time.0).await,
+        None => std::future::pending().await,
     }
 }
 

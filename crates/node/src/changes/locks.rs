@@ -15,12 +15,19 @@ use store::lock_rotation::{LockRotation, NextLock};
 /// A file's modification time and length, which show whether it has changed.
 type Stamp = (SystemTime, u64);
 
-/// The next lock, its summary, and the stamp that its file had when it was verified.
-type Found = (Arc<Lock>, Next, Option<Stamp>);
+/// The next lock, as it was read from its file.
+#[derive(Clone)]
+struct LoadedLock {
+    lock: Arc<Lock>,
+    /// What the node lifecycle needs to know about the lock.
+    facts: Next,
+    /// The stamp that the file had when the lock was verified, or `None` if the lock was never verified.
+    verified_stamp: Option<Stamp>,
+}
 
 pub(super) struct Locks {
     pub(super) present: OwnLock,
-    next: Mutex<Option<Found>>,
+    next: Mutex<Option<LoadedLock>>,
 }
 
 fn own_lock(lock: &Lock, generation: Generation) -> OwnLock {
@@ -36,7 +43,7 @@ impl Locks {
     }
 
     pub(super) fn next(&self) -> Option<(Arc<Lock>, Next)> {
-        self.next.lock().clone().map(|(lock, next, _)| (lock, next))
+        self.next.lock().clone().map(|loaded| (loaded.lock, loaded.facts))
     }
 
     /// Returns the summary of the next lock, if there is one, followed by that of the present lock.
@@ -51,15 +58,16 @@ impl Locks {
 
     /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
     /// verification.
-    pub(super) fn find_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
+    pub(super) fn refresh_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?
         {
-            self.set_next(next, None);
+            let never_verified = None;
+            self.set_next(next, never_verified);
         }
-        let stamp = stamp(lock_rotation);
-        if let Some((_, next, verified_stamp)) = &mut *self.next.lock() {
-            next.is_verified = stamp.is_some() && *verified_stamp == stamp;
+        let current_stamp = read_stamp(lock_rotation);
+        if let Some(loaded) = &mut *self.next.lock() {
+            loaded.facts.is_verified = current_stamp.is_some() && loaded.verified_stamp == current_stamp;
         }
         Ok(())
     }
@@ -71,20 +79,27 @@ impl Locks {
         lock_rotation: &LockRotation,
         config: &MembershipConfig,
     ) -> Result<bool, store::Error> {
-        let stamp = stamp(lock_rotation);
+        let stamp = read_stamp(lock_rotation);
         let Some(next) = lock_rotation.verified_next_lock(config)? else { return Ok(false) };
         self.set_next(next, stamp);
         Ok(true)
     }
 
-    fn set_next(&self, NextLock { lock, last_epoch }: NextLock, verified: Option<Stamp>) {
-        let generation = Generation::of(&lock, last_epoch.or(self.present.generation.last_old_epoch));
-        let next = Next { lock: own_lock(&lock, generation), last_epoch, is_verified: verified.is_some() };
-        *self.next.lock() = Some((Arc::new(lock), next, verified));
+    /// Keeps the next lock in memory. `verified_stamp` is the stamp of the file that was verified, if any.
+    fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
+        let NextLock { lock, last_epoch } = next_lock;
+        // A lock without a last epoch keeps the present key shares, so its shares began when the present shares began.
+        let shares_begin_after = last_epoch.or(self.present.generation.last_old_epoch);
+        let generation = Generation::of(&lock, shares_begin_after);
+        let facts =
+            Next { lock: own_lock(&lock, generation), last_epoch, is_verified: verified_stamp.is_some() };
+        let loaded = LoadedLock { lock: Arc::new(lock), facts, verified_stamp };
+        *self.next.lock() = Some(loaded);
     }
 }
 
-fn stamp(lock_rotation: &LockRotation) -> Option<Stamp> {
+/// Returns the modification time and the length of the next lock's file.
+fn read_stamp(lock_rotation: &LockRotation) -> Option<Stamp> {
     let file = lock_rotation.output().join(store::names::LOCK).metadata().ok()?;
     Some((file.modified().ok()?, file.len()))
 }

@@ -1,4 +1,5 @@
-//! The recovery protocol: exchanges proofs of ended locks and parcels with present and former operators (docs/protocol/recovery.md).
+//! The recovery protocol (docs/protocol/recovery.md). Present and former operators exchange two things: proofs that a lock was replaced,
+//! and *parcels*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. The node also *visits* disconnected peers and removed
 //! operators: it connects briefly under a separate identity, since they may not accept it as a peer. Each exchange informs both sides,
@@ -46,21 +47,24 @@ pub(super) struct RecoveryProtocol {
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs the recovery protocol until the task is aborted: answers requests, asks the peers, and visits absent nodes.
+/// Runs the recovery protocol until the task is aborted. Answers requests, asks the connected peers, and briefly connects to the nodes that
+/// are absent or removed.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
-    let (peers, nodes) = recovery.admit_visitors();
+    let (peers, node_keys) = recovery.admit_visitors();
+    // In this subprotocol, a peer with other key shares counts as connected too.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
     let (host, questions) = match Host::start_with(config, LIMITS).await {
         Ok(started) => started,
         Err(error) => {
-            return tracing::warn!(topic = "change", %error, "this node cannot learn whether its lock has ended");
+            tracing::warn!(topic = "change", %error, "this node cannot learn whether its lock has ended");
+            return;
         }
     };
     let asking = join_all(recovery.peers().map(|peer| recovery.keep_asking(Asked { host: &host, peer })));
     tokio::join!(
-        recovery.serve(questions, nodes),
+        recovery.serve(questions, node_keys),
         asking,
         recovery.keep_visiting(),
         recovery.keep_informing_removed()
@@ -86,23 +90,31 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Admits the visitor identities of present and former operators. Returns the subprotocol's peers, and the node behind each peer index.
-    /// Visitors get the indices after those of the cluster.
+    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor uses a second key that is derived from its node
+    /// key, so it can connect even if it is no longer accepted as a peer.
+    ///
+    /// Returns everyone who may use the subprotocol, and the real node key for each peer index.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
-        let mut nodes: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
-        let known = self.context.ends.watch().borrow().nodes();
-        for (index, node) in (0..=u8::MAX).skip(peers.len()).map(PeerIndex).zip(known) {
+        let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
+        let known_nodes = self.context.ends.watch().borrow().nodes();
+        // Visitors get the indices after those of the cluster.
+        let free_indices = (0..=u8::MAX).skip(peers.len()).map(PeerIndex);
+        for (index, node) in free_indices.zip(known_nodes) {
             let public_key = node.visitor();
-            if peers.iter().all(|peer| peer.public_key != public_key) {
-                self.context.host.carrier().admit_visitor(net::peer_id(&public_key));
-                peers.push(PeerConfig { index, public_key, addresses: Vec::new(), name: None });
-                nodes.insert(index, node);
+            // One key must not get two indices.
+            let is_listed = peers.iter().any(|peer| peer.public_key == public_key);
+            if is_listed {
+                continue;
             }
+            self.context.host.carrier().admit_visitor(net::peer_id(&public_key));
+            peers.push(PeerConfig { index, public_key, addresses: Vec::new(), name: None });
+            node_keys.insert(index, node);
         }
-        (peers, nodes)
+        (peers, node_keys)
     }
 
+    /// Answers the requests of other nodes. `nodes` has the node key for each peer index.
     async fn serve(
         &self,
         mut questions: mpsc::Receiver<Question>,
@@ -126,7 +138,7 @@ impl RecoveryProtocol {
                 serde_json::to_vec(&News { evidence, unsettled, ..self.parcels.news(from) }).ok()
             }
             Request::Ends(evidence) => {
-                self.take_evidence(from, &evidence);
+                self.store_proofs(from, &evidence);
                 Some(Vec::new())
             }
             Request::Keep(parcel) => self.parcels.store_peer_parcel(from, &parcel).map(|()| Vec::new()),
@@ -137,55 +149,70 @@ impl RecoveryProtocol {
 
     /// Exchanges news with a peer at each new connection, whenever this node has something new, and otherwise at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
-        let mut ends = self.context.ends.watch();
-        let mut sealed = self.parcels.sealed.subscribe();
+        let mut proofs = self.context.ends.watch();
+        let mut own_parcels = self.parcels.sealed.subscribe();
         let mut pause = FIRST_PAUSE;
         loop {
-            let session = asked.host.session(asked.peer, None).await;
+            // This waits until the peer is connected.
+            let connection = asked.host.session(asked.peer, None).await;
             self.exchange_news(asked).await;
+            // The first part of the pause always passes. Only the rest is cut short by a new connection, proof or parcel.
             sleep(FIRST_PAUSE).await;
+            let rest_of_pause = pause - FIRST_PAUSE;
+            let reconnected = asked.host.session(asked.peer, Some(connection));
             pause = tokio::select! {
-                _ = asked.host.session(asked.peer, Some(session)) => FIRST_PAUSE,
-                _ = ends.changed() => FIRST_PAUSE,
-                _ = sealed.changed() => FIRST_PAUSE,
-                () = sleep(pause - FIRST_PAUSE) => LONGEST_PAUSE.min(2 * pause),
+                _ = reconnected => FIRST_PAUSE,
+                _ = proofs.changed() => FIRST_PAUSE,
+                _ = own_parcels.changed() => FIRST_PAUSE,
+                () = sleep(rest_of_pause) => LONGEST_PAUSE.min(2 * pause),
             };
         }
     }
 
-    /// Exchanges proofs of ended locks and parcels with one peer.
+    /// Runs one round of the recovery protocol with a peer. The nodes first exchange their proofs that locks were replaced. Then this
+    /// node fetches or sends parcels, depending on which parcels the peer stores.
     async fn exchange_news(&self, asked: Asked<'_>) {
         let node = self.context.peers[usize::from(asked.peer.0)].public_key;
-        let Some(news) = self.exchange_ends(asked, &node).await else { return };
-        self.catch_up.adopt_offered_parcel(asked, &news.parcels).await;
-        self.parcels.detect_own_parcel(asked, &news).await;
-        self.parcels.send_parcels(asked, &news).await;
+        let Some(response) = self.exchange_proofs(asked, &node).await else { return };
+        self.catch_up.adopt_offered_parcel(asked, &response.parcels).await;
+        self.parcels.detect_own_parcel(asked, &response).await;
+        self.parcels.send_parcels(asked, &response).await;
     }
 
-    /// Fetches the other node's proofs about this node's locks, and sends it the proofs that it lacks. Returns the other node's response.
-    async fn exchange_ends(&self, asked: Asked<'_>, node: &NodePublicKey) -> Option<News> {
-        let request = Request::News(self.context.ends.watch().borrow().questions());
-        let news: News = serde_json::from_slice(&asked.ask(&request).await?).ok()?;
-        block_in_place(|| self.take_evidence(node, &news.evidence));
-        let proofs = self.context.ends.watch().borrow().proofs_for(&news.unsettled);
-        if let Some(proofs) = proofs {
+    /// Asks another node for proofs that this node's locks were replaced. Then sends that node the proofs for which its response asks.
+    /// Returns that response.
+    async fn exchange_proofs(&self, asked: Asked<'_>, node: &NodePublicKey) -> Option<News> {
+        let locks_without_proof = self.context.ends.watch().borrow().questions();
+        let json = asked.ask(&Request::News(locks_without_proof)).await?;
+        let response: News = serde_json::from_slice(&json).ok()?;
+        block_in_place(|| self.store_proofs(node, &response.evidence));
+        let requested_proofs = self.context.ends.watch().borrow().proofs_for(&response.unsettled);
+        if let Some(proofs) = requested_proofs {
             // A failure is ignored, because the other node's next response asks for the proofs again.
             asked.ask(&Request::Ends(proofs)).await;
         }
-        Some(news)
+        Some(response)
     }
 
-    /// Stores the proofs that another node has sent, and warns once per node if they are forged.
-    fn take_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
-        if evidence.reports.is_empty() || self.context.ends.take(evidence).is_ok() {
+    /// Stores another node's proofs that locks were replaced. If the proofs are forged, warns once per sender.
+    fn store_proofs(&self, from: &NodePublicKey, evidence: &Evidence) {
+        if evidence.reports.is_empty() {
             return;
         }
-        if self.forgers.lock().insert(*from) {
-            let known = self.context.peers.iter().find(|peer| peer.public_key == *from);
-            let peer = known.map_or_else(|| from.to_string(), |peer| self.context.host.operator(peer.index));
+        let outcome = self.context.ends.add_evidence(evidence);
+        if outcome.is_ok() {
+            return;
+        }
+        let is_first_forgery = self.forgers.lock().insert(*from);
+        if is_first_forgery {
+            let sender = self.context.peers.iter().find(|member| member.public_key == *from);
+            let sender_name = match sender {
+                Some(member) => self.context.host.operator(member.index),
+                None => from.to_string(),
+            };
             tracing::warn!(
                 topic = "change",
-                peer,
+                peer = sender_name,
                 "a peer has sent a forged end of a cluster lock, which is ignored"
             );
         }

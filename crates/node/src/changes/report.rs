@@ -42,25 +42,27 @@ impl Report {
     pub(super) fn show(&mut self, board: &Board, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
-        let mut logged = BTreeMap::new();
+        let mut states = BTreeMap::new();
         for entry in board.entries() {
             let view = self.view(board, entry, progress.as_deref(), now);
             let state = entry.state_text(now);
-            let is_news = match &self.logged {
+            let should_log = match &self.logged {
+                // At the first call, the suggestions that are already closed are not worth a message.
                 None => !view.is_closed,
-                Some(logged) => logged.get(&entry.id) != Some(&state),
+                Some(previous_states) => previous_states.get(&entry.id) != Some(&state),
             };
-            if is_news {
+            if should_log {
                 log(&view, &state);
             }
+            // The status also tracks which exits this operator has approved.
             if entry.approved().contains(&board.me()) {
                 let exits = entry.content().exits(board.lock());
                 self.context.status.exits.note_own(exits.into_iter().map(|(key, _)| key));
             }
-            logged.insert(entry.id, state);
+            states.insert(entry.id, state);
             views.push(view);
         }
-        self.logged = Some(logged);
+        self.logged = Some(states);
         drop_oldest_closed(&mut views);
         self.context.status.set_changes(views);
     }

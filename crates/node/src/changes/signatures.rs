@@ -14,57 +14,66 @@ use tokio::task::JoinSet;
 use super::context::Context;
 use crate::fees::PeerNews;
 
-/// How often a job checks whether its registrations have taken effect.
-const HOLD_CHECK: Duration = Duration::from_secs(1);
+/// The pause between two checks whether new registrations have taken effect.
+const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The jobs that combine partial signatures, at most one for each suggestion.
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// For each suggestion, how many operators' signatures its latest job has, and whether that job still runs.
-    tried: BTreeMap<Id, (usize, bool)>,
+    /// The latest job of each suggestion that is not carried out yet.
+    attempts: BTreeMap<Id, Attempt>,
+}
+
+/// One job's attempt to combine the signatures of a suggestion.
+struct Attempt {
+    /// How many operators had released their signatures when the job started.
+    signers: usize,
+    is_running: bool,
 }
 
 impl Combining {
     pub(super) fn new(context: Arc<Context>) -> Combining {
-        Combining { context, jobs: JoinSet::new(), tried: BTreeMap::new() }
+        Combining { context, jobs: JoinSet::new(), attempts: BTreeMap::new() }
     }
 
     /// Starts a job that combines the suggestion's signatures, unless a job is running or the last job had the same number of signatures.
     pub(super) fn start(&mut self, entry: &Entry) {
-        let count = entry.signatures().count();
-        if self.tried.get(&entry.id).is_some_and(|(tried, is_running)| *is_running || *tried == count) {
+        let signers = entry.signatures().count();
+        if self.attempts.get(&entry.id).is_some_and(|latest| latest.is_running || latest.signers == signers) {
             return;
         }
-        self.tried.insert(entry.id, (count, true));
+        self.attempts.insert(entry.id, Attempt { signers, is_running: true });
         let context = Arc::clone(&self.context);
         let entry = entry.clone();
         self.jobs.spawn(async move {
             let until_expiry =
                 Duration::from_secs(entry.suggestion.expires.saturating_sub(store::clock::unix_now()));
             let outcome = tokio::time::timeout(until_expiry, carry_out(&context, &entry)).await;
-            let is_done = matches!(outcome, Ok(Some(())));
+            let is_done = matches!(outcome, Ok(true));
             (entry.id, is_done)
         });
     }
 
-    /// Returns the suggestions that have been carried out since the last call.
-    pub(super) fn finished(&mut self) -> Vec<Id> {
+    /// Collects the jobs that have ended since the last call, and returns the suggestions that these jobs have carried out.
+    pub(super) fn take_finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
             if is_done {
-                self.tried.remove(&id);
+                self.attempts.remove(&id);
                 finished.push(id);
+            } else if let Some(failed) = self.attempts.get_mut(&id) {
+                failed.is_running = false;
             }
-            self.tried.entry(id).and_modify(|(_, is_running)| *is_running = false);
         }
         finished
     }
 }
 
-/// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns `None` if too few of the
+/// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns false if too few of the
 /// signatures are valid.
-async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
+async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
+    // A suggestion has either registrations or exits, never both. So the signatures line up with the list that is not empty.
     let registrations = entry.content().registrations(&context.lock);
     let exits = entry.content().exits(&context.lock);
     let fork_version = context.lock.definition.fork_version;
@@ -75,7 +84,7 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
     for (key, exit) in &exits {
         roots.push((*key, Signed::Exit(*exit).signing_root(&context.spec)));
     }
-    let signatures = combine(context, entry, roots).await?;
+    let Some(signatures) = combine(context, entry, roots).await else { return false };
     if exits.is_empty() {
         let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
         apply_registrations(context, registrations.into_iter().zip(signatures).map(signed).collect()).await;
@@ -83,7 +92,7 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
         let signed = |((key, message), signature)| (key, SignedVoluntaryExit { message, signature });
         context.chain.publish_exits(exits.into_iter().zip(signatures).map(signed).collect()).await;
     }
-    Some(())
+    true
 }
 
 /// Combines the operators' partial signatures of each root, and logs the operators whose signatures are invalid. Returns `None` unless
@@ -124,6 +133,6 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
     };
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
     while !registrations.iter().all(is_in_effect) {
-        tokio::time::sleep(HOLD_CHECK).await;
+        tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
     }
 }

@@ -52,29 +52,35 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
 /// Returns what a start would do first: refuse to run, switch to the next lock, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let node_state = config.data.node_state();
-    let has_left = node_state.has_left_any()
-        && node_state.has_left(cluster_files::load_lock(config.data.lock())?.lock_hash);
+    // Loading the lock is slow, so it is skipped unless the operator has left some cluster.
+    let mut has_left = false;
+    if node_state.has_left_any() {
+        let present_lock = cluster_files::load_lock(config.data.lock())?;
+        has_left = node_state.has_left(present_lock.lock_hash);
+    }
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;
-    let mut now = None;
+    // The current epoch matters only for deciding whether to begin a switch to new key shares.
+    let mut current_epoch = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
         && node_state.phase != Phase::Switching
     {
         let chain = ChainFile::of(&config.data).known(lock.definition.fork_version)?;
-        now = chain.map(|chain| EpochClock::of(&chain.spec).current_epoch());
+        current_epoch = chain.map(|known| EpochClock::of(&known.spec).current_epoch());
     }
     let is_ceremony_over = !lock_rotation.journal().exists();
-    let pending = next.map(|next| PendingLock { last_epoch: next.last_epoch, is_ceremony_over });
-    match start::first_action(has_left, node_state.phase, pending, now) {
-        // Another process has the ledger open, so a node is running. A switch would replace that node's files.
-        FirstAction::Switch if custody::SqliteStore::is_in_use(config.data.ledger()) => Ok(FirstAction::Run),
-        action => Ok(action),
+    let pending = next.map(|next_lock| PendingLock { last_epoch: next_lock.last_epoch, is_ceremony_over });
+    let action = start::first_action(has_left, node_state.phase, pending, current_epoch);
+    // If another process has the ledger open, a node is running. A switch would replace that node's files.
+    if action == FirstAction::Switch && custody::SqliteStore::is_in_use(config.data.ledger()) {
+        return Ok(FirstAction::Run);
     }
+    Ok(action)
 }
 
 /// The start of a node whose key shares no process has used yet.
 pub(crate) struct FirstStart {
-    note: FirstEpoch,
+    marker: FirstEpoch,
     shares: UnusedShares,
 }
 
@@ -83,19 +89,19 @@ impl FirstStart {
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
-            note: FirstEpoch::of(&config.data),
+            marker: FirstEpoch::of(&config.data),
         })
     }
 
-    /// Whether the key shares begin more than an epoch from now, as is usual for a newcomer. Slow work that begins any later could delay
-    /// the start.
+    /// Whether more than an epoch remains until the new key shares may sign, as is usual for a newcomer. There is then time for slow work
+    /// before the start.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let left_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
         left_ns / spec.slot_duration_ns() > spec.slots_per_epoch as i64
     }
 
-    /// Returns the Unix time at which the key shares begin.
+    /// Returns the Unix time of the first slot in which the new key shares may sign.
     pub(crate) fn time(&self, spec: &Spec) -> u64 {
         unix_time(spec, spec.first_slot(self.shares.first_epoch))
     }
@@ -127,12 +133,15 @@ impl FirstStart {
         }
     }
 
-    /// Deletes the marker of unused key shares, so that no later start counts as the first. Returns [`UnusedShares::trusted_since`].
+    /// Durably deletes the marker which says that the key shares are unused, so that no later start counts as the first. Call this after
+    /// [`FirstStart::wait`].
+    ///
+    /// Returns the time since which the node may trust its ledger without a rollback check, if there is such a time.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
-        self.note.remove()?;
+        self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // The clock was set back after the wait. The node then starts as usual, without trusting its ledger.
+            // The clock was set back after `wait` had returned. The node then starts as usual, without trusting its ledger.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

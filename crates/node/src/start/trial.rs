@@ -52,7 +52,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     // A real start takes these steps while it waits for a beacon node, or afterwards.
     let (data, lock) = (&config.data, &membership.lock);
     let known = ChainFile::of(data).known(lock.definition.fork_version)?;
-    membership.try_registrations()?;
+    membership.verify_registrations()?;
     store::brake::read(data)?;
     if !begins_after_charon(&config)? {
         let network = known.map(|known| known.spec.genesis.genesis_validators_root);

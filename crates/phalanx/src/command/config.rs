@@ -75,7 +75,7 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
         let dropped = node::check_start(&config).await;
         spinner.finish_and_clear();
         let dropped = dropped?;
-        for damage in store::damage::passed_over(&config.data, &config.overrides_file) {
+        for damage in store::damage::find_damaged_files(&config.data, &config.overrides_file) {
             eprintln!("warning: {}", terminal::one_line(&damage));
         }
         Ok(dropped)

@@ -1,8 +1,10 @@
 //! Extracts an interchange file from a response of the keymanager API.
 //!
-//! A validator client that deletes keys over the keymanager API answers with their history: `{"data": […],
-//! "slashing_protection": "{…}"}`, the file as quoted text. Nimbus has put it there as an object, and Lodestar has written
-//! `slashingProtection`. A script that takes the field out of the answer may leave the quotes.
+//! A validator client that deletes keys over the keymanager API answers with the keys' history: `{"data": […], "slashing_protection":
+//! "{…}"}`. The field `slashing_protection` holds the interchange file as a JSON string.
+//!
+//! Three variants occur. Nimbus has sent the field as an object. Lodestar has named the field `slashingProtection`. A user's script may
+//! extract the field and leave the quotes around it.
 
 use std::borrow::Cow;
 

@@ -26,21 +26,23 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export: a record at the floor, then the records above the floor.
-///
-/// An importing client takes the file's lowest source and target as its floor. An attestation with one epoch above the floor and the other
-/// below would lower that client's floor. Only a slashable import leaves such an attestation, and then only the watermark is exported.
+/// Returns the attestations to export: one record at the floor, below which the ledger signs nothing, and then the records above the floor.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
     for record in history.records() {
         let Signable::Attestation { source, target } = record.what else { continue };
-        if source <= floor.source && target <= floor.target {
+        let is_covered_by_floor = source <= floor.source && target <= floor.target;
+        if is_covered_by_floor {
             continue;
         }
-        if source < floor.source || target < floor.target {
-            let watermark = history.watermark().vote.unwrap_or(floor);
-            return vec![exported_attestation_at(history, watermark)];
+        // This record has one epoch above the floor. Only a slashable import leaves a record whose other epoch is below the floor.
+        let straddles_floor = source < floor.source || target < floor.target;
+        if straddles_floor {
+            // An importing client takes the file's lowest epochs as its floor, so this record would lower that floor. Therefore only one
+            // record is exported, with the highest source and the highest target.
+            let highest = history.watermark().vote.unwrap_or(floor);
+            return vec![exported_attestation_at(history, highest)];
         }
         exported.push(strip_root_if_refused(history, record));
     }
@@ -59,10 +61,13 @@ fn exported_attestation_at(history: &History, mark: AttestationEpochs) -> Record
     exported_record(history, Signable::Attestation { source: mark.source, target: mark.target })
 }
 
-/// Returns the retained record of `what`. If there is none, returns a record without a signing root, which can never be signed again.
+/// Returns the record to export for the message `what`. The record has a signing root only if the ledger still knows that root and would
+/// sign the message again. Without a root, an importing client refuses the message.
 fn exported_record(history: &History, what: Signable) -> Record {
-    let exact = history.records().find(|record| record.what == what);
-    exact.map_or(Record { what, signing_root: None }, |record| strip_root_if_refused(history, record))
+    match history.records().find(|record| record.what == what) {
+        Some(retained) => strip_root_if_refused(history, retained),
+        None => Record { what, signing_root: None },
+    }
 }
 
 /// Removes the record's signing root if this ledger would refuse to sign the message again. An importing client that knew the root would

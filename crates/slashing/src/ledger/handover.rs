@@ -1,12 +1,13 @@
-//! The ledger's promise that its key shares expire at a handover.
+//! The last epoch of a ledger's key shares. New shares take over after that epoch, which is called the *handover*. The ledger *promises*
+//! the handover by storing the epoch and refusing everything later.
 
 use eth::Epoch;
 
-use crate::history::{History, reachable};
+use crate::history::{History, check_in_range};
 use crate::{Batch, Error, Handover, HandoverChange, Ledger, Store, Watermark};
 
 impl<S: Store> Ledger<S> {
-    /// Returns the promised handover, if there is one.
+    /// Returns the epoch after which this ledger refuses to sign because new key shares take over, if it has stored such an epoch.
     pub fn handover(&self) -> Option<Handover> {
         self.handover
     }
@@ -17,25 +18,30 @@ impl<S: Store> Ledger<S> {
         marks.fold(Watermark::default(), Watermark::raised_to).epoch(slots_per_epoch)
     }
 
-    /// Durably promises to permit nothing after the handover's last epoch. If the ledger already has a record of a later epoch, it promises
-    /// nothing and returns that epoch as the inner error.
+    /// Stores the handover durably, so that the ledger refuses everything after the handover's last epoch.
     ///
-    /// An existing promise of an earlier epoch stays in force, because new shares may rely on it. Only
-    /// [`withdraw_handover`](Ledger::withdraw_handover) lifts a promise.
+    /// The inner result is `Ok` if that limit is in force. It is `Err(epoch)` if the ledger has already permitted something in the later
+    /// `epoch`. Nothing is stored then.
+    ///
+    /// If an earlier last epoch is already stored, that epoch stays in force, because new shares may rely on it. Only
+    /// [`withdraw_handover`](Ledger::withdraw_handover) removes the limit.
     ///
     /// # Errors
     /// The epoch is out of range, or the store fails or has failed before.
     pub fn promise_handover(&mut self, handover: Handover) -> Result<Result<(), Epoch>, Error> {
         self.require_open()?;
-        reachable(handover.last_epoch.0)?;
-        if self.handover.is_some_and(|earlier| earlier.last_epoch <= handover.last_epoch) {
-            return Ok(Ok(()));
+        check_in_range(handover.last_epoch.0)?;
+        let is_already_in_force =
+            self.handover.is_some_and(|stored| stored.last_epoch <= handover.last_epoch);
+        if !is_already_in_force {
+            let latest_signed = self.signed_up_to(handover.slots_per_epoch);
+            if latest_signed > handover.last_epoch {
+                return Ok(Err(latest_signed));
+            }
+            // This stores the handover.
+            self.expire(handover)?;
         }
-        let signed = self.signed_up_to(handover.slots_per_epoch);
-        if signed > handover.last_epoch {
-            return Ok(Err(signed));
-        }
-        self.expire(handover).map(Ok)
+        Ok(Ok(()))
     }
 
     /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to begin then. Unlike
@@ -46,7 +52,7 @@ impl<S: Store> Ledger<S> {
     /// The epoch is out of range, or the store fails or has failed before.
     pub fn expire(&mut self, handover: Handover) -> Result<(), Error> {
         self.require_open()?;
-        reachable(handover.last_epoch.0)?;
+        check_in_range(handover.last_epoch.0)?;
         if self.handover.is_none_or(|promised| promised.last_epoch > handover.last_epoch) {
             self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
             self.handover = Some(handover);
@@ -54,7 +60,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Withdraws the promised handover, if there is one. Call this only if no new key shares will take over.
+    /// Removes the ledger's last epoch, if there is one, so that the key shares do not expire. Call this only if no new key shares will
+    /// take over.
     ///
     /// # Errors
     /// The store fails, or has failed before.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cluster::GroupKey;
 use eth::PublicKeyBytes;
 
-use crate::history::{History, reachable};
+use crate::history::{History, check_in_range};
 use crate::{
     Batch, Error, Interchange, Kind, Ledger, RETAINED_BLOCKS, RETAINED_VOTES, Record, Refusal, Signable,
     Store, Watermark,
@@ -16,7 +16,8 @@ use crate::{
 pub enum Strategy {
     /// Keeps only the watermark, so everything up to the highest source, target and slot is refused.
     Minimal,
-    /// Keeps the newest records in full, and the older records as a floor. A recorded message can then be signed again.
+    /// Keeps the newest records with their signing roots, and refuses everything at or below the older records. The ledger can then permit
+    /// an exact repeat of a recent message, which is not slashable.
     Complete,
 }
 
@@ -92,8 +93,8 @@ fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, 
         let records = by_key.entry(validator.pubkey).or_default();
         for record in validator.records() {
             match record.what {
-                Signable::Attestation { source, target } => reachable(source.0.max(target.0))?,
-                Signable::Block { slot } => reachable(slot.0)?,
+                Signable::Attestation { source, target } => check_in_range(source.0.max(target.0))?,
+                Signable::Block { slot } => check_in_range(slot.0)?,
             }
             records.push(record);
         }
@@ -178,19 +179,22 @@ impl Merge {
         }
     }
 
-    /// Keeps the newest `retained` records in full, and raises the floor over the older records. The records must be in ascending order,
-    /// because the first record of an empty history becomes its floor.
+    /// Adds imported records to the history. The newest `retained` records are kept in full. For the older records, only the floor is
+    /// raised, so that the ledger refuses everything at or below them.
+    ///
+    /// The records must be in ascending order. An empty history takes its first record as its floor, so that record has to be the lowest.
     fn keep_newest(&mut self, ascending: &[Record], retained: usize) {
         let (old, recent) = ascending.split_at(ascending.len().saturating_sub(retained));
         for record in old {
             self.history.raise(Watermark::of(record.what));
         }
-        // Each imported record is compared with the history as it was before this loop, and not with the other recent imports.
-        let before = self.history.clone();
+        // The loop adds records to the history. The copy ensures that an import is compared only with the earlier history.
+        let earlier_history = self.history.clone();
         for record in recent {
-            let is_forbidden = !before.holds(record) && before.conflict(record).is_some();
+            let is_new = !earlier_history.holds(record);
+            let has_conflict = is_new && earlier_history.conflict(record).is_some();
             // An imported record that conflicts with the history loses its signing root, so that the ledger never signs it again.
-            let signing_root = if is_forbidden { None } else { record.signing_root };
+            let signing_root = if has_conflict { None } else { record.signing_root };
             self.keep(Record { signing_root, ..*record });
         }
     }

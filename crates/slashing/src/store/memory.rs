@@ -56,13 +56,13 @@ impl MemoryStore {
         self.synced.iter().rev().any(|batch| batch.records.iter().any(is_wanted_record))
     }
 
-    /// Simulates a power loss, which either all or none of the unsynced writes survive.
-    pub fn crash(self, unsynced_survives: bool) -> MemoryStore {
-        let survivors = if unsynced_survives { self.unsynced() } else { 0 };
+    /// Simulates a power loss. If `keeps_unsynced` is true, all unsynced writes survive. Otherwise they are all lost.
+    pub fn crash(self, keeps_unsynced: bool) -> MemoryStore {
+        let survivors = if keeps_unsynced { self.unsynced() } else { 0 };
         self.crash_after(survivors)
     }
 
-    /// Simulates a power loss that only the first `survivors` unsynced writes survive.
+    /// Simulates a power loss. The first `survivors` unsynced writes are kept, and the others are lost.
     pub fn crash_after(mut self, survivors: usize) -> MemoryStore {
         let unsynced = std::mem::take(&mut self.unsynced);
         self.synced.extend(unsynced.into_iter().take(survivors));
@@ -139,12 +139,14 @@ impl Store for MemoryStore {
     }
 }
 
+/// Whether compaction deletes the record, because the floor alone refuses everything that conflicts with it.
+///
+/// A record with exactly the floor's target or slot stays. Its signing root lets the ledger permit a repeat of that message.
 fn is_below(record: &Record, floor: &Floor) -> bool {
-    match (record.what, floor.vote, floor.block) {
-        (Signable::Attestation { source, target }, Some(floor), _) => {
-            source <= floor.source && target < floor.target
+    match record.what {
+        Signable::Attestation { source, target } => {
+            floor.vote.is_some_and(|limit| source <= limit.source && target < limit.target)
         }
-        (Signable::Block { slot }, _, Some(floor)) => slot < floor,
-        _ => false,
+        Signable::Block { slot } => floor.block.is_some_and(|limit| slot < limit),
     }
 }

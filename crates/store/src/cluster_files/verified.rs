@@ -1,5 +1,5 @@
-//! A marker that this node has verified its cluster lock. It saves later starts the checks, which take seconds for
-//! thousands of validators.
+//! A marker file, which records that this node has verified its cluster lock. Later starts then skip the verification, which takes seconds
+//! for thousands of validators.
 //!
 //! The marker is authenticated with the node's private key and is valid for one exact content of the file. Without a
 //! valid marker the lock is verified again.

@@ -29,7 +29,7 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Replace the draft, because the same content is written again.
+    /// Replace the draft. This is for callers that repeat a killed run with the same content, so no key is lost.
     Replace,
 }
 
@@ -38,15 +38,16 @@ pub(super) enum Leftover {
 /// # Errors
 /// [`Error::NotEmpty`], or [`Error::Leftover`] of a killed run. Or the path is no directory, or is read-only.
 pub fn require_free(directory: &Path) -> Result<(), Error> {
-    draft_place(directory, Leftover::Refuse).map(|_| ())
+    choose_draft_place(directory, Leftover::Refuse).map(|_| ())
 }
 
-/// Like [`require_free`], for [`write_node`](super::write_node): accepts the draft of a killed run.
+/// Checks that a node's files can be written to the directory, which must be missing or empty. The unfinished files of a killed run are
+/// tolerated, because [`write_node`](super::write_node) replaces them.
 ///
 /// # Errors
 /// [`Error::NotEmpty`]. Or the path is no directory, or is read-only.
 pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
-    draft_place(directory, Leftover::Replace).map(|_| ())
+    choose_draft_place(directory, Leftover::Replace).map(|_| ())
 }
 
 /// Creates a directory atomically. `fill` writes the content into a draft, and returns false to abort.
@@ -55,26 +56,28 @@ pub(super) fn publish(
     leftover: Leftover,
     fill: impl FnOnce(&Path) -> Result<bool, Error>,
 ) -> Result<(), Error> {
-    let draft_place = draft_place(directory, leftover)?;
+    let place = choose_draft_place(directory, leftover)?;
     let (parent, name) = split(directory).unwrap_or_default();
-    let place = match draft_place {
+    let draft_path = match place {
         DraftPlace::Sibling => {
             fs::create_dir_all(&parent).map_err(|cause| write_error(&parent, cause))?;
             parent.join(draft_name(&name))
         }
         DraftPlace::Inside => directory.join(names::DRAFT),
     };
-    let draft = Draft::new(place, leftover)?;
-    if !fill(&draft.0)? {
+    let draft = Draft::new(draft_path, leftover)?;
+    let is_complete = fill(&draft.0)?;
+    if !is_complete {
         return Err(Error::Stopped { path: directory.to_owned() });
     }
-    match draft_place {
+    match place {
         DraftPlace::Sibling => {
             fs::rename(&draft.0, directory).map_err(|cause| write_error(directory, cause))?;
             sync_directory(&parent)
         }
         DraftPlace::Inside => {
             move_out(&draft.0, directory).map_err(|cause| write_error(directory, cause))?;
+            // Dropping the draft deletes its directory, which is now empty.
             drop(draft);
             sync_directory(directory)
         }
@@ -82,27 +85,34 @@ pub(super) fn publish(
 }
 
 /// Checks that the directory is free and writable, and returns where its draft can be.
-fn draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
-    let names = match fs::read_dir(directory) {
+fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
+    let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
+        Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             require_creatable(directory)?;
             return Ok(DraftPlace::Sibling);
         }
-        entries => entries.and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect()),
+        Err(cause) => return Err(write_error(directory, cause)),
     };
-    let names: BTreeSet<OsString> = names.map_err(|cause| write_error(directory, cause))?;
-    let is_begun = names.iter().any(|name| name == names::DRAFT);
-    if is_begun && leftover == Leftover::Refuse {
+    let has_old_draft = file_names.iter().any(|name| name == names::DRAFT);
+    if has_old_draft && leftover == Leftover::Refuse {
         return Err(Error::Leftover { path: directory.join(names::DRAFT) });
     }
-    if !is_begun && names.iter().any(|name| name != LOST_AND_FOUND) {
+    // Files beside an old draft come from the same killed run, and will be replaced.
+    let has_files = file_names.iter().any(|name| name != LOST_AND_FOUND);
+    if has_files && !has_old_draft {
         return Err(Error::NotEmpty { path: directory.to_owned() });
     }
-    if names.is_empty() && can_be_replaced(directory).map_err(|cause| write_error(directory, cause))? {
+    if file_names.is_empty() && can_be_replaced(directory).map_err(|cause| write_error(directory, cause))? {
         return Ok(DraftPlace::Sibling);
     }
     require_writable(directory).map_err(|cause| write_error(directory, cause))?;
     Ok(DraftPlace::Inside)
+}
+
+/// Collects the names of a directory's entries.
+fn entry_names<C: FromIterator<OsString>>(entries: fs::ReadDir) -> io::Result<C> {
+    entries.map(|entry| Ok(entry?.file_name())).collect()
 }
 
 /// Checks that a missing directory can be created.
@@ -142,14 +152,15 @@ fn can_be_replaced(directory: &Path) -> io::Result<bool> {
 /// Moves everything out of the draft, the cluster lock last. Removes what was moved if one step fails.
 fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     keep_private(draft, directory)?;
-    let names: io::Result<Vec<OsString>> = fs::read_dir(draft)?.map(|entry| Ok(entry?.file_name())).collect();
-    let mut names = names?;
-    names.sort_by_key(|name| name == names::LOCK);
+    let mut file_names: Vec<OsString> = entry_names(fs::read_dir(draft)?)?;
+    // The lock moves last, because a directory with a lock counts as complete. `false` sorts before `true`.
+    file_names.sort_by_key(|name| name == names::LOCK);
     let mut moved = Vec::new();
-    for name in names {
+    for name in file_names {
         let place = directory.join(&name);
         // A killed attempt may have left a file of this name in the directory.
         remove(&place);
+        // The sync makes all earlier moves durable first. So after a crash, the lock is there only if all other files are.
         let result = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
         moved.push(place);
         if let Err(error) = result {
@@ -162,11 +173,14 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes from the directory the permissions that the draft lacks. That fails silently if another user owns the directory, and only the
-/// files' own permissions then protect them.
+/// Restricts the directory's permissions to those of the draft. If another user owns the directory, the change fails and is ignored. The
+/// files are then protected only by their own permissions.
 fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
-    let mode = |place: &Path| Ok::<u32, io::Error>(fs::metadata(place)?.permissions().mode());
-    let private = mode(directory)? & (mode(draft)? | !0o777);
+    const PERMISSION_BITS: u32 = 0o777;
+    let directory_mode = fs::metadata(directory)?.permissions().mode();
+    let draft_mode = fs::metadata(draft)?.permissions().mode();
+    let denied_in_draft = PERMISSION_BITS & !draft_mode;
+    let private = directory_mode & !denied_in_draft;
     let _ = fs::set_permissions(directory, fs::Permissions::from_mode(private));
     Ok(())
 }

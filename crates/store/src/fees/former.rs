@@ -47,17 +47,22 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the fee recipients to store for the new node of a changed cluster. `holding` has the registrations that are in effect. Without
-/// this file, the new node would treat them as a fresh change, and accept the lock's fee recipients for two more epochs.
+/// Returns the content of the file of former fee recipients for the new node of a changed cluster. `path` is the old node's file, and
+/// `in_effect` has the registrations that are in effect.
+///
+/// A node without that file would take these registrations for a fresh change. It would then accept the lock's fee recipients for two more
+/// epochs.
 pub fn handed_over(
     path: &Path,
-    holding: &[SignedValidatorRegistration],
+    in_effect: &[SignedValidatorRegistration],
 ) -> BTreeMap<GroupKey, ValidatorConfig> {
     let mut stored = read(path);
-    let validator = |SignedValidatorRegistration { message, .. }: &SignedValidatorRegistration| {
+    let mut validators = BTreeMap::new();
+    for SignedValidatorRegistration { message, .. } in in_effect {
         let key = GroupKey(message.pubkey);
-        let known = stored.remove(&key).filter(|known| known.fee_recipient == message.fee_recipient);
-        (key, known.unwrap_or(ValidatorConfig::paying(message.fee_recipient)))
-    };
-    holding.iter().map(validator).collect()
+        // The old node's entry is kept only if it has the fee recipient that is in effect.
+        let matching_entry = stored.remove(&key).filter(|entry| entry.fee_recipient == message.fee_recipient);
+        validators.insert(key, matching_entry.unwrap_or(ValidatorConfig::paying(message.fee_recipient)));
+    }
+    validators
 }

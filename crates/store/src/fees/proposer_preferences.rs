@@ -31,12 +31,13 @@ pub struct PreferenceStore(Arc<Shared>);
 struct Shared {
     preferred: Mutex<Preferred>,
     schedule: Mutex<GasLimitSchedule>,
-    /// The path of the file. The mutex is held while the file is written.
+    /// The path of the file, or `None` if the preferences are kept only in memory. The mutex is held while the file is written.
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit in the lock's registrations if it is only a default, because the cluster's definition names no gas limit.
-    unnamed: Option<u64>,
+    /// The default gas limit that was put into the lock's registrations. `None` if the operators chose a gas limit in the cluster's
+    /// definition.
+    lock_default_gas_limit: Option<u64>,
 }
 
 /// The gas limits that proposer preferences can have.
@@ -44,7 +45,8 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The network's scheduled gas limit. It is the registered limit instead if the operators chose that, or if nothing is scheduled.
+    /// The gas limit that the proposer should ask for. A limit that the operators chose comes first, then the network's scheduled limit,
+    /// and then the registered default.
     pub wanted: u64,
 }
 
@@ -72,7 +74,7 @@ impl PreferenceStore {
             schedule: Mutex::new(spec.gas_limit_schedule.clone()),
             file: Mutex::new(Some(file)),
             in_lock: in_lock.map(|(key, registration)| (key, registration.gas_limit)).collect(),
-            unnamed: fees::unnamed_gas_limit(lock),
+            lock_default_gas_limit: fees::default_gas_limit_in_lock(lock),
         }))
     }
 
@@ -86,12 +88,12 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered and wanted gas limits. `changed` is the limit in a registration that replaces the lock's, and
-    /// `scheduled` is the network's.
+    /// Returns a validator's registered and wanted gas limits. `changed` is the gas limit of the validator's newer registration, if there
+    /// is one. `scheduled` is the gas limit that the network has scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // A registration does not show whether the operators chose its gas limit, so a default value counts as not chosen.
-        let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.unnamed;
+        let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
     }

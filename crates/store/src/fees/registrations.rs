@@ -19,10 +19,10 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// A function that lists the registrations. It avoids keeping a second copy of the registrations in the lock.
-type Held = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
+/// A function that lists registrations. The lock already holds them in memory, so a function that reads the lock saves a second copy.
+type ListRegistrations = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
 
-type Verdict = Result<Held, cluster::Error>;
+type Verdict = Result<ListRegistrations, cluster::Error>;
 
 /// The validators' builder registrations. Clones share one state.
 #[derive(Clone)]
@@ -35,31 +35,35 @@ pub struct Registrations {
 
 impl Registrations {
     /// Registrations that were verified before.
-    pub fn trusted(held: Vec<SignedValidatorRegistration>) -> Registrations {
-        Registrations::of_verified(Arc::new(move || held.clone()))
+    pub fn trusted(registrations: Vec<SignedValidatorRegistration>) -> Registrations {
+        Registrations::of_verified(Arc::new(move || registrations.clone()))
     }
 
-    fn of_verified(held: Held) -> Registrations {
-        let verdict = std::future::ready(Ok(held)).boxed().shared();
+    fn of_verified(list: ListRegistrations) -> Registrations {
+        let verdict = std::future::ready(Ok(list)).boxed().shared();
         Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
     }
 
-    /// Starts to verify the lock's registrations on a background thread, after all other checks of the lock have passed. An invalid
-    /// registration cancels `ending`. If all are valid, the marker of a verified lock is written.
+    /// Starts to verify the lock's registrations on a background thread. Call this after all other checks of the lock have passed.
+    ///
+    /// An invalid registration cancels `shutdown`. If all are valid, the marker of a verified lock is written.
     fn verify(
         lock: Arc<Lock>,
         lock_file: &Path,
         marker: VerifiedMarker,
-        ending: CancellationToken,
+        shutdown: CancellationToken,
     ) -> Registrations {
-        let held = held_by(Arc::clone(&lock));
-        let work = tokio::task::spawn_blocking(move || check(&lock).inspect(|()| marker.write()));
-        let verdict = async move { work.await.expect("verifying does not panic").map(|()| held) };
-        let verdict = verdict.boxed().shared();
-        let outcome = verdict.clone();
+        let list = lister_of(Arc::clone(&lock));
+        let task = tokio::task::spawn_blocking(move || -> Verdict {
+            check(&lock)?;
+            marker.write();
+            Ok(list)
+        });
+        let verdict = async move { task.await.expect("verifying does not panic") }.boxed().shared();
+        let verdict_for_shutdown = verdict.clone();
         tokio::spawn(async move {
-            if outcome.await.is_err() {
-                ending.cancel();
+            if verdict_for_shutdown.await.is_err() {
+                shutdown.cancel();
             }
         });
         Registrations { lock_file: lock_file.to_owned(), verdict, changed: Arc::default() }
@@ -75,7 +79,7 @@ impl Registrations {
         self.changed.lock().clone()
     }
 
-    /// Returns the registration that replaces the lock's for this validator, if there is one.
+    /// Returns the validator's newer registration, if one has replaced the registration in the lock.
     pub fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
         self.changed.lock().get(key).copied()
     }
@@ -106,8 +110,8 @@ fn check(lock: &Lock) -> Result<(), cluster::Error> {
     lock.check_batched(Check::Registrations, &BatchContext { workers: &Sequential, seed: batch_seed() })
 }
 
-/// Returns the registrations in the lock. Locks of old versions have none.
-fn held_by(lock: Arc<Lock>) -> Held {
+/// Returns a function that lists the lock's registrations. Locks of old versions have none.
+fn lister_of(lock: Arc<Lock>) -> ListRegistrations {
     Arc::new(move || lock.validators.iter().filter_map(|validator| validator.builder_registration).collect())
 }
 
@@ -116,21 +120,27 @@ impl Membership {
     ///
     /// # Errors
     /// Those of [`Registrations::require_valid`].
-    pub fn try_registrations(&self) -> Result<(), Error> {
-        if self.marker.is_none() {
+    pub fn verify_registrations(&self) -> Result<(), Error> {
+        // A marker is still to be written exactly if the registrations still need verification.
+        let needs_verification = self.marker.is_some();
+        if !needs_verification {
             return Ok(());
         }
         check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
     }
 
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
-    /// registration cancels `ending`, which shuts the node down.
-    pub fn registrations(&self, ending: &CancellationToken) -> Registrations {
-        match self.marker.clone() {
-            None => Registrations::of_verified(held_by(Arc::clone(&self.lock))),
-            Some(marker) => {
-                Registrations::verify(Arc::clone(&self.lock), &self.lock_file, marker, ending.clone())
-            }
+    /// registration cancels `shutdown`, which shuts the node down.
+    pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
+        // A marker is still to be written exactly if the registrations still need verification.
+        if let Some(marker_to_write) = self.marker.clone() {
+            return Registrations::verify(
+                Arc::clone(&self.lock),
+                &self.lock_file,
+                marker_to_write,
+                shutdown.clone(),
+            );
         }
+        Registrations::of_verified(lister_of(Arc::clone(&self.lock)))
     }
 }

@@ -20,7 +20,7 @@ const MAX_REQUEST_BYTES: u64 = 16 << 10;
 /// The maximum size of a reply. A full page of the ledger has less than a megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
-/// The prefix with which every release refuses a request that it does not know.
+/// If a node does not understand a request, the text of its refusal begins with these words. That holds for every release.
 pub(super) const UNREADABLE: &str = "the request cannot be read";
 
 /// The timeout for reading a request or writing a message.
@@ -41,11 +41,15 @@ pub(super) struct Request {
 pub(super) enum Question {
     /// Reads a page of the ledger. The request's lock hash is ignored, because a command may know only the ledger's path.
     Read(PageRequest),
+    /// Checks, stores or removes the last epoch of the key shares.
     #[serde(untagged)]
     Handover(Command),
 }
 
-/// The reply to [`Question::Read`]. A refusal is encoded like [`Reply::Refused`], because earlier releases answer with that.
+/// The reply to [`Question::Read`].
+///
+/// An earlier release does not know that question, and answers with [`Reply::Refused`]. The variant `Refused` has the same encoding, so
+/// such an answer can be parsed too.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {
@@ -57,13 +61,14 @@ pub(super) enum PageReply {
     Refused(String),
 }
 
-/// Sends a command to the node at this socket. `None` if no node listens there.
+/// Sends a command about the last epoch of the key shares to the node at this socket. Returns `None` if no node listens there.
 pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) -> io::Result<Option<Reply>> {
     exchange(socket, &Request { lock_hash, question: Question::Handover(command) }).await
 }
 
 /// Requests a page of the ledger from the node at this socket. Returns `None` if no node listens there.
 pub(super) async fn request_page(socket: &Path, page: PageRequest) -> io::Result<Option<PageReply>> {
+    // The node ignores the lock hash of a request for a page, so zero is sent.
     exchange(socket, &Request { lock_hash: Root::ZERO, question: Question::Read(page) }).await
 }
 

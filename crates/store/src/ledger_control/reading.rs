@@ -46,6 +46,7 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
             Ok(Some(PageReply::Refused(reason))) => {
                 return Err(failed(format!("its node refuses: {reason}")));
             }
+            // No node listens on the socket, so the file is read directly.
             Ok(None) => return read_file(path, detail),
             Err(cause) => {
                 return Err(failed(format!(
@@ -53,7 +54,9 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
                 )));
             }
         };
-        let Some(last) = page.histories.last().map(|history| history.pubkey) else {
+        let last_key = page.histories.last().map(|history| history.pubkey);
+        // An empty page marks the end of the ledger.
+        if last_key.is_none() {
             let history = Interchange::new(page.genesis_validators_root, histories);
             return Ok(LedgerContents {
                 lock_hash,
@@ -61,12 +64,13 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
                 handover: page.handover(),
                 is_node_running: true,
             });
-        };
+        }
         // The pages must advance through the keys, or this loop would never end.
-        let previous_last = request.after.replace(last);
-        if previous_last >= Some(last) {
+        let is_repeated = request.after.zip(last_key).is_some_and(|(previous, current)| current <= previous);
+        if is_repeated {
             return Err(failed("its node repeats itself. Stop it for this command".to_owned()));
         }
+        request.after = last_key;
         histories.append(&mut page.histories);
     }
 }

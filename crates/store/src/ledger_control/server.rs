@@ -1,4 +1,4 @@
-//! The server of the control socket, in the running node. The socket lies next to the ledger; only its operator can connect.
+//! The server of the control socket, in the running node. The socket lies next to the ledger. Only the user that runs the node can connect.
 
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ impl ControlServer {
         let serve = async move {
             loop {
                 match listener.accept().await {
-                    Ok((stream, _)) => serve_one(stream, lock_hash, clock, (&ledger, &lock_rotation)).await,
+                    Ok((stream, _)) => serve_one(stream, lock_hash, clock, &ledger, &lock_rotation).await,
                     Err(error) => {
                         tracing::warn!(topic = "ledger", %error, "ledger control socket: accept failed");
                         tokio::time::sleep(PAUSE).await;
@@ -86,44 +86,69 @@ async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
     clock: EpochClock,
-    (ledger, lock_rotation): (&Custody, &LockRotation),
+    ledger: &Custody,
+    lock_rotation: &LockRotation,
 ) {
     let is_this_node =
         stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(std::process::id().cast_signed()));
-    let reply = match codec::read(&mut stream).await {
-        Ok(Request { question: Question::Read(page), .. }) => {
-            let reply = match ledger.page(page).await {
+    // Write errors are ignored, because a client that got no reply repeats its request.
+    let request = match codec::read(&mut stream).await {
+        Ok(request) => request,
+        Err(error) => {
+            let refusal = Reply::Refused(format!("{}: {error}", codec::UNREADABLE));
+            let _ = codec::write(&mut stream, &refusal).await;
+            return;
+        }
+    };
+    match request.question {
+        // Reading needs no matching lock hash, because a command may know only the ledger's path.
+        Question::Read(page_request) => {
+            let reply = match ledger.page(page_request).await {
                 Ok(page) => PageReply::Page { lock_hash, page },
                 Err(refusal) => PageReply::Refused(refusal.to_string()),
             };
             let _ = codec::write(&mut stream, &reply).await;
-            return;
         }
-        Ok(request) if request.lock_hash != lock_hash => Reply::Refused(format!(
-            "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
-        )),
-        Ok(Request { question: Question::Handover(command), .. }) => {
-            let refusal =
-                if is_this_node { None } else { refuse_during_own_ceremony(lock_rotation, command) };
-            let reply = match refusal {
-                Some(refusal) => refusal,
-                None => ledger.execute(command, clock).await,
+        Question::Handover(command) => {
+            let reply = if request.lock_hash == lock_hash {
+                execute_command(command, is_this_node, clock, ledger, lock_rotation).await
+            } else {
+                Reply::Refused(format!(
+                    "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
+                ))
             };
-            log(command, &reply);
-            reply
+            let _ = codec::write(&mut stream, &reply).await;
         }
-        Err(error) => Reply::Refused(format!("{}: {error}", codec::UNREADABLE)),
-    };
-    // A write error is ignored, because a client that got no reply repeats its request.
-    let _ = codec::write(&mut stream, &reply).await;
+    }
 }
 
-/// Returns a refusal if the node is in a ceremony of its own, unless the command only checks for a promise. The ledger does not record
-/// which ceremony made a promise, so a second ceremony could withdraw the first one's promise or rely on it.
+/// Executes and logs a ceremony's command. While the node holds its own ceremony, commands of other processes may be refused.
+async fn execute_command(
+    command: Command,
+    is_from_this_node: bool,
+    clock: EpochClock,
+    ledger: &Custody,
+    lock_rotation: &LockRotation,
+) -> Reply {
+    let conflict = if is_from_this_node { None } else { refuse_during_own_ceremony(lock_rotation, command) };
+    let reply = match conflict {
+        Some(refusal) => refusal,
+        None => ledger.execute(command, clock).await,
+    };
+    log(command, &reply);
+    reply
+}
+
+/// Returns a refusal for another ceremony's command, if the node is in a ceremony of its own.
+///
+/// A ceremony stores a last epoch in the ledger, but the ledger does not record which ceremony stored it. So a second ceremony could
+/// remove the first ceremony's last epoch, or mistake that epoch for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
+    // This command only asks whether the ledger has a last epoch, which is always harmless.
     if command == Command::Unchanged {
         return None;
     }
+    // The node is in a ceremony exactly if the directory of its next lock names a suggestion.
     let suggestion = lock_rotation.suggestion()?;
     Some(Reply::Refused(format!(
         "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"

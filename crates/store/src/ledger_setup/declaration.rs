@@ -18,9 +18,18 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// Why the file cannot be marked as imported, if that is so. No ledger may be created from such a file. If that ledger were lost, the
-    /// next ledger would be created from the same, now outdated history.
-    pub(super) obstacle: Option<io::Error>,
+    /// The error that keeps the file from being renamed, or `None` if it can be renamed. The rename marks the file as imported.
+    ///
+    /// An unmarked file must not start a ledger. The file would stay, so after the loss of the ledger it would start a second ledger, with
+    /// an outdated history.
+    pub(super) marking_error: Option<io::Error>,
+}
+
+impl Declaration {
+    /// Whether the file can be renamed after its import, so that it is never imported into a second ledger.
+    pub(super) fn can_be_marked_imported(&self) -> bool {
+        self.marking_error.is_none()
+    }
 }
 
 /// Returns the paths at which a declared history can be: next to the lock, then next to the ledger.
@@ -48,19 +57,22 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
     let declaration = |path: PathBuf| {
         let history = read(&path, owner)?;
-        let obstacle = can_be_marked(&path).err();
-        Ok(Declaration { path, history, obstacle })
+        let marking_error = require_markable(&path).err();
+        Ok(Declaration { path, history, marking_error })
     };
     find(data)?.into_iter().map(declaration).collect()
 }
 
+/// Reads one declared history, and checks that it can be imported into the owner's ledger.
 fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     let mut declared = read_history(path)?;
+    // An empty history declares that none of the owner's validators has ever signed. It has no records that need a check.
     if directory::is_empty_history(&declared) {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
         declared.add_never_signed(owner.validators.iter().map(|key| key.0));
         return Ok(declared);
     }
+    // A history that was declared before the network was known applies to the owner's network.
     if declared.metadata.genesis_validators_root.is_zero() {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
     }
@@ -74,22 +86,26 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     let json = history.to_json();
     let replace = |place: &Path| {
         if exists(place)? {
-            // A declaration that cannot be marked as imported is not replaced either.
-            can_be_marked(place).map_err(|cause| Error::Write { path: place.to_owned(), cause })?;
+            // A file that cannot be marked as imported would be useless, even with new content.
+            require_markable(place).map_err(|cause| Error::Write { path: place.to_owned(), cause })?;
         }
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
-    let mut places = places(data).into_iter().peekable();
-    loop {
-        let place = places.next().expect("the path next to the lock");
+    let mut candidates = places(data);
+    let last_resort = candidates.pop().expect("the path next to the lock");
+    for place in candidates {
         match replace(&place) {
             Ok(()) => return Ok(place),
-            Err(Error::Write { cause, .. }) if is_read_only(&cause) && places.peek().is_some() => {}
-            Err(Error::Write { cause, .. }) if is_read_only(&cause) => {
-                return Err(advise_other_ledger_file(Error::Write { path: place, cause }));
-            }
+            Err(Error::Write { cause, .. }) if is_read_only(&cause) => continue,
             Err(error) => return Err(error),
         }
+    }
+    match replace(&last_resort) {
+        Ok(()) => Ok(last_resort),
+        Err(Error::Write { cause, .. }) if is_read_only(&cause) => {
+            Err(advise_other_ledger_file(Error::Write { path: last_resort, cause }))
+        }
+        Err(error) => Err(error),
     }
 }
 
@@ -108,21 +124,25 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
 
 /// Checks that the file can be renamed to mark it as imported. That needs a writable directory, and a file that is no mount point. Without
 /// this check, the rename would fail only after the ledger was created.
-pub(super) fn can_be_marked(path: &Path) -> io::Result<()> {
+pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     let trial = with_suffix(path, ".trial");
-    // If the removal fails, the next step fails too.
-    let remove = || drop(fs::remove_file(&trial));
-    remove();
+    // A failed removal is ignored, because it only leaves an unused file behind.
+    let remove_trial_file = || drop(fs::remove_file(&trial));
+    // A killed run may have left the trial file.
+    remove_trial_file();
+
+    // Creating a file shows whether the directory is writable. Other errors, such as a full disk, do not prevent a rename.
     let created = fs::File::create_new(&trial).map(drop);
-    remove();
+    remove_trial_file();
     if let Err(error) = created
         && is_read_only(&error)
     {
         return Err(error);
     }
-    // Creating a hard link reveals whether the file is a mount point. Other errors of the link do not prevent a rename.
+
+    // Creating a hard link shows whether the file is a mount point. Other errors of the link do not prevent a rename.
     let linked = fs::hard_link(path, &trial);
-    remove();
+    remove_trial_file();
     match linked {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Err(error),
         _ => Ok(()),

@@ -1,10 +1,12 @@
-//! The markers beside the ledger, which record that a precaution of the first start has not ended.
+//! Two marker files beside the ledger. Each is written at a node's first start, and makes later starts continue an unfinished safety check.
 //!
-//! **Doppelganger check.** The engine runs it at the first start of a cluster whose keys were split. A later start would see the
-//! attestations of the cluster itself, so a marker shows whether the check is still needed.
+//! **Doppelganger check.** A cluster whose keys were split first watches whether another client still attests with these keys. Later starts
+//! must not begin that check, because they would mistake the cluster's own attestations for another client's. So a later start runs the
+//! check only if the marker exists.
 //!
-//! **After Charon.** A Charon node keeps no ledger, so a ledger that is created in its directory lacks Charon's signatures. The node at
-//! first signs only above anything that Charon can have signed, and ignores `--trust-ledger` until the rollback check has passed.
+//! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
+//! the node signs only epochs and slots that are too late for Charon to have signed. The node also ignores `--trust-ledger` until the
+//! rollback check has passed.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -15,41 +17,46 @@ use slashing::Interchange;
 use super::{declaration, declared, exists, read_history};
 use crate::{DataDirectory, Error, directory, names};
 
-/// Writes the marker of the doppelganger check if this is the first start of a cluster whose keys were split, and returns whether
-/// the marker exists. Call it before the ledger is created.
+/// Decides whether this start runs the doppelganger check. Call this before the ledger is created.
+///
+/// An unfinished check continues. A new check begins at the first start, if the keys were split or have attested before. A marker file then
+/// records that the check has begun.
 ///
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
-    if data.node_state().wait.is_some() {
+    let has_unfinished_check = data.node_state().wait.is_some();
+    if has_unfinished_check {
         return Ok(true);
     }
-    let is_first = !exists(data.ledger())?;
-    let declared = declared(data)?;
-    let is_split = are_keys_split(data);
-    let Some((_, history)) = declared else { return Ok(false) };
-    // Another client may still sign with keys that were split or have signed before.
-    let may_sign_elsewhere = is_split || has_signed_before(&history, now);
-    if !is_first || !may_sign_elsewhere {
-        return Ok(false);
+    let is_first_start = !exists(data.ledger())?;
+    let Some((_, history)) = declared(data)? else { return Ok(false) };
+    // Another client may still sign with keys that were split or have attested before.
+    let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
+    let needs_check = is_first_start && may_sign_elsewhere;
+    if needs_check {
+        write_doppelganger_marker(data)?;
     }
-    write_doppelganger_marker(data)?;
-    Ok(true)
+    Ok(needs_check)
 }
 
-/// Whether the keys were split and their node has never started, so that its doppelganger check is still to come.
+/// Whether the node's first start, with its doppelganger check, is still to come for a cluster whose keys were split.
 ///
 /// # Errors
 /// The directory cannot be read.
 pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
+    // The first start creates the ledger. So a node without a ledger has not started yet.
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Writes the marker of the doppelganger check unless a node has already run here, and returns whether it did. Call this before importing a
-/// history whose attestations reach `last_target`. Such a history is the only sign that another program has split existing keys.
+/// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
+/// this before importing a history whose latest attestation has the target `last_target`.
 ///
-/// No check begins for a changed cluster, because its old key shares keep signing until the handover. A changed cluster is recognised by an
-/// imported history that lies beyond `now`, or by a declared history that may reach `now`.
+/// Another program may have split the keys, and left no marker of that. The imported attestations then are the only sign that the keys have
+/// been in use elsewhere.
+///
+/// No check is requested if a node has already run here. Nor is one requested for a changed cluster. That cluster's old key shares sign
+/// until the handover, and the check would mistake them for another client.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -58,13 +65,20 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    let is_history_ahead = now.is_some_and(|now| now < last_target);
-    if is_history_ahead || first_existing(traces_of_a_node(data))?.is_some() {
+    // The history of a changed cluster reaches ahead to the handover.
+    let is_history_ahead = now.is_some_and(|current| last_target > current);
+    if is_history_ahead {
+        return Ok(false);
+    }
+    let has_node_run = first_existing(traces_of_a_node(data))?.is_some();
+    if has_node_run {
         return Ok(false);
     }
     for file in declaration::find(data)? {
-        let Some(last_declared) = read_history(&file)?.last_target(|_| true) else { continue };
-        if now.is_none_or(|now| now <= last_declared) {
+        let Some(last_declared) = last_target_of_any_validator(&read_history(&file)?) else { continue };
+        // A declared history that reaches the current epoch shows a changed cluster too. Without a known epoch, any history may do so.
+        let is_history_past = now.is_some_and(|current| last_declared < current);
+        if !is_history_past {
             return Ok(false);
         }
     }
@@ -92,17 +106,27 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the history shows that the keys have attested elsewhere, with its last target before `now`. A history that reaches the current
-/// epoch does not count, because it may come from a changed cluster whose old key shares still sign.
-fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
-    history.last_target(|_| true).is_some_and(|last| last < now)
+/// Whether the history has attestations, and all of them are from before the epoch `now`.
+///
+/// A history that reaches `now` gives false. Such a history may come from a changed cluster whose old key shares still sign, and a
+/// doppelganger check would mistake those shares for another client.
+fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
+    last_target_of_any_validator(history).is_some_and(|last| last < now)
+}
+
+/// Returns the highest target epoch of all attestations in the history.
+fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
+    let include_every_validator = |_: &_| true;
+    history.last_target(include_every_validator)
 }
 
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file that shows that Phalanx has run in this directory, if there is one. A missing ledger was then lost, and may have held the
-/// promise of a last epoch.
+/// Returns a file that shows that Phalanx has run in this directory, if there is one.
+///
+/// If such a file exists but the ledger does not, the ledger was lost. The lost ledger may have had an epoch after which the key shares
+/// must not sign.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -128,12 +152,13 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a directory in which Charon has run, so that the next start creates a ledger that is known to lack Charon's signatures.
+/// Prepares a directory in which Charon has run, so that the next start creates an empty ledger. A marker tells that start that the ledger
+/// lacks Charon's signatures.
 ///
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // The marker is written first. Without it, the declaration would claim that the validators have never signed.
+    // An empty history normally declares that the validators have never signed. Only the marker corrects that, so it is written first.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }

@@ -1,21 +1,22 @@
-//! The keystores of former locks, which stay until the present key shares are safe (`change::lifecycle::Retention`).
+//! The keystores of former locks. They stay until every operator's present key shares work and are backed up
+//! (`change::lifecycle::Retention`).
 //!
 //! ```text
 //!   former-locks/ID/
-//!     cluster-lock.json, slashing-ledger.sqlite    kept for good; the ledger's promise keeps the shares from attesting
+//! cluster-lock.json, slashing-ledger.sqlite    kept for good; this ledger refuses everything after the shares' last epoch
 //!     validator_keys/                              the keystores
-//!     last-epoch                                   the last epoch in which they could sign
+//!     last-epoch                                   the last epoch in which these keystores could sign
 //! ```
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use change::Id;
 use eth::{Epoch, PublicKeyBytes, Root};
 
 use super::{
-    keystores_of, left_lock, make_directory, move_or_copy, remove_directory, remove_file, sync_parent,
+    former_directory, keystores_of, left_lock, make_directory, move_or_copy, remove_directory, remove_file,
+    sync_parent,
 };
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
@@ -40,17 +41,20 @@ impl FormerShares {
         if !ledger_setup::exists(&path)? {
             return Ok(all);
         }
-        let has_left = left_lock(data) == Some(present);
-        // Archived shares of the present lock count only if the operator has left the cluster. Otherwise they are still needed, because a
-        // switch is half done or the operator has gone back to that lock.
-        let in_use = if has_left { None } else { Some(path.join(Id(present).to_string())) };
-        let archives =
+        let has_left_cluster = left_lock(data) == Some(present);
+        let archive_of_present_lock = former_directory(data, present);
+        let listing =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let remedy = "Run the command as the node's user";
         let archives: BTreeSet<PathBuf> =
-            archives.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
-        for archive in archives.iter().filter(|archive| archive.is_dir() && Some(*archive) != in_use.as_ref())
-        {
+            listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
+        for archive in archives.iter().filter(|archive| archive.is_dir()) {
+            // The present lock has an archive if a switch is half done, or if the operator has gone back to that lock. The node still needs
+            // those shares, unless the operator has left the cluster.
+            let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
+            if is_still_needed {
+                continue;
+            }
             let keystores = archive.join(names::KEYSTORES);
             if ledger_setup::exists(&keystores)? {
                 all.push(FormerShares { keystores, last_epoch: last_epoch(archive) });

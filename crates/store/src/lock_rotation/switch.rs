@@ -34,7 +34,7 @@ struct Switching<'a> {
     new_shares: BTreeSet<PublicKeyBytes>,
     /// The directory that keeps the former lock.
     archive: PathBuf,
-    ends: Ends,
+    replacement_proofs: Ends,
 }
 
 impl LockRotation {
@@ -43,17 +43,19 @@ impl LockRotation {
     /// # Errors
     /// A file cannot be read or written. The next call resumes the switch.
     pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
-        let claim = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
-        // An error is ignored, because some file systems do not support locks.
-        let _ = claim.lock();
+        // A file lock on the directory keeps a second process from switching at the same time.
+        let directory_guard = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
+        // An error is ignored, because some file systems do not support file locks.
+        let _ = directory_guard.lock();
         let Some(NextLock { lock: next, last_epoch }) = self.next_lock()? else { return Ok(()) };
+        // The lock that is being replaced is read from a copy, because an interrupted switch may already have overwritten the original.
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
-        let ends = ends::read(&paths.data, &former, key)?;
+        let replacement_proofs = ends::read(&paths.data, &former, key)?;
         let plan = Plan {
             has_begun: self.is_switching(),
             is_recovered: ledger_setup::exists(&self.directory.join(RECOVERED))?,
             last_epoch,
-            have_shares_ended: ends.last_epoch().is_some(),
+            have_shares_ended: replacement_proofs.last_epoch().is_some(),
             carries_exits: carries_exits(former.definition.threshold, next.definition.threshold),
         };
         let mut switching = Switching {
@@ -65,7 +67,7 @@ impl LockRotation {
             former,
             next,
             last_epoch,
-            ends,
+            replacement_proofs,
         };
         for operation in plan.operations() {
             switching.carry_out(operation)?;
@@ -79,7 +81,7 @@ impl Switching<'_> {
         let data = &self.paths.data;
         match operation {
             Operation::PutNextAway => self.put_next_away(),
-            Operation::SelectExits { are_carried } => self.select_exits(are_carried),
+            Operation::SelectExits { are_carried } => self.delete_unwanted_exits(are_carried),
             Operation::MarkSwitching => {
                 replace_file(&self.lock_rotation.directory.join(SWITCHING), &[], 0o644)
             }
@@ -89,7 +91,7 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
-            Operation::StoreEnds { reports } => self.store_ends(reports),
+            Operation::StoreEnds { reports } => self.store_replacement_proofs(reports),
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
                 move_keystores(&waiting, &self.paths.keystores, &(&self.new_shares - &self.old_shares))?;
@@ -108,7 +110,7 @@ impl Switching<'_> {
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
-            Operation::CarryNotes => self.carry_notes(),
+            Operation::CarryNotes => self.update_remaining_files(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
                 self.lock_rotation.remove()?;
@@ -118,7 +120,9 @@ impl Switching<'_> {
         }
     }
 
+    /// Archives a next lock that only adds validators, without switching to it. Another change has replaced that lock's key shares.
     fn put_next_away(&self) -> Result<(), Error> {
+        // The ID only names the archive's directory, so the lock's hash serves as the ID.
         let kept = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
             topic = "change", kept = %kept.display(),
@@ -127,19 +131,24 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Deletes the exits that the new key shares have signed, unless exits are carried over and the operator still has them pending.
-    fn select_exits(&self, are_carried: bool) -> Result<(), Error> {
-        let pending = ExitStore::partial(&self.paths.data);
-        self.lock_rotation.exits().discard(|key, copy| !are_carried || !pending.has(key, copy.epoch))?;
+    /// Deletes the unwanted copies of exits that the new key shares have signed. A copy is wanted if exits are carried over to the new
+    /// shares, and the operator has not dropped the original since.
+    fn delete_unwanted_exits(&self, are_carried: bool) -> Result<(), Error> {
+        let originals = ExitStore::partial(&self.paths.data);
+        self.lock_rotation.exits().discard(|key, copy| {
+            let is_wanted = are_carried && originals.has(key, copy.epoch);
+            !is_wanted
+        })?;
         // The directory must exist even if it is empty, because it later replaces the directory with the old shares' exits.
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
-    fn store_ends(&mut self, reports: bool) -> Result<(), Error> {
-        if reports && let Some(id) = self.lock_rotation.suggestion() {
-            self.ends.report(End { last_epoch: self.last_epoch, id });
+    /// Writes the file with the proofs that locks were replaced. With `add_own_report`, the node first signs its own report of this change.
+    fn store_replacement_proofs(&mut self, add_own_report: bool) -> Result<(), Error> {
+        if add_own_report && let Some(id) = self.lock_rotation.suggestion() {
+            self.replacement_proofs.report(End { last_epoch: self.last_epoch, id });
         }
-        ends::write(&self.paths.data, &self.ends)
+        ends::write(&self.paths.data, &self.replacement_proofs)
     }
 
     fn archive_ledger(&self) -> Result<(), Error> {
@@ -168,16 +177,19 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Carries the peers' watermarks over to the next lock, and replaces or deletes the other files as the table of files says.
-    fn carry_notes(&self) -> Result<(), Error> {
+    /// Updates the node's remaining files for the next lock. The peers' watermarks get the operators' new positions. The table of files
+    /// says which other files are moved into place or deleted.
+    fn update_remaining_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
         for row in names::TABLE {
             match row.switch {
+                // The next lock's directory may have a new version of this file.
                 Switch::Brought => {
                     rename_if_there(&self.lock_rotation.directory.join(row.name), &data.path(row.name))?
                 }
                 Switch::Removed => remove_directory(&data.path(row.name))?,
+                // Other steps of the switch handle the files that are marked as replaced.
                 Switch::Stays | Switch::Replaced => {}
             }
         }
@@ -185,20 +197,23 @@ impl Switching<'_> {
     }
 }
 
-/// Moves the keystores of these shares into `to`, each under the lowest free number. Fails if a keystore is missing afterwards.
+/// Moves the keystores of these shares from the directory `from` into `to`, each under the lowest free number. Keystores that are already
+/// in `to` are skipped. Fails if a keystore is missing afterwards.
 fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<(), Error> {
     let missing_shares = || -> Result<BTreeSet<PublicKeyBytes>, Error> {
         let (keystores, _) = KeystoreDirectory::read(to, None)?;
         let arrived = keystores.declared().filter_map(|(_, key)| key).collect();
         Ok(shares - &arrived)
     };
-    let wanted = missing_shares()?;
-    let waiting = if wanted.is_empty() || !from.exists() { Vec::new() } else { keystores_of(from, &wanted)? };
+    let not_yet_moved = missing_shares()?;
+    let has_work = !not_yet_moved.is_empty() && from.exists();
+    let to_move = if has_work { keystores_of(from, &not_yet_moved)? } else { Vec::new() };
     let mut free =
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
-    for keystore in waiting {
+    for keystore in to_move {
         let target = free.next().expect("a directory has fewer files than there are numbers");
-        // The password moves first. After a crash in between, the keystore's number is still free, so both files get the same number.
+        // The password file moves first. If the node crashes before the keystore follows, the number is still free, because only keystores
+        // occupy numbers. The next attempt then picks the same number, so the two files match again.
         move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
         move_or_copy(&keystore, &target)?;
     }
@@ -210,10 +225,11 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         );
         return Err(Error::Invalid { what: "directory of new keystores", path: from.to_owned(), why });
     }
-    sync_parent(&to.join(names::LOCK))
+    crate::directory::sync_directory(to)
 }
 
-/// Archives the password files whose keystores the operator has moved away by hand, because they have no other copy.
+/// Archives each password file whose keystore is gone, because the operator has moved that keystore by hand. The switch deletes the
+/// directory `from`, and would otherwise destroy the only copy of the password.
 fn keep_lone_passwords(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();

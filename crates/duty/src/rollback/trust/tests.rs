@@ -1,6 +1,7 @@
 //! Whether the own ledger may be trusted, and what may be signed until then: the rules, one by one.
 
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Spec, Version};
+use slashing::Signable;
 
 use super::*;
 
@@ -59,7 +60,7 @@ impl Starting {
     /// The ledger takes the floors that are due, and was not behind.
     fn store(&mut self, after_ns: i64) -> Option<Watermark> {
         let floor = floor(&mut self.trust, after_ns);
-        self.trust.raised(Some(vec![]), Time(START.0 + after_ns), &window());
+        self.trust.finish_raising(Some(vec![]), Time(START.0 + after_ns), &window());
         floor
     }
 
@@ -234,8 +235,8 @@ fn a_cluster_that_tolerates_no_faulty_node_waits_two_epochs() {
 fn a_mute_peer_that_comes_again_is_asked_again() {
     let mut trust = Starting::among(6, 2).trust;
     trust.mark_unsupported(PeerIndex(2));
-    trust.lost(PeerIndex(2));
-    assert!(trust.asks(PeerIndex(2)) && !trust.is_mute(PeerIndex(2)));
+    trust.note_disconnect(PeerIndex(2));
+    assert!(trust.awaits_claim_of(PeerIndex(2)) && !trust.lacks_support(PeerIndex(2)));
 }
 
 #[test]
@@ -252,7 +253,7 @@ fn one_honest_peer_catches_a_rollback() {
     assert_eq!(floor(&mut node.trust, GRACE), Some(up_to(0, 9, 70)), "of sources three must speak");
     assert_eq!(floor(&mut node.trust, GRACE), None, "it is under way");
     let behind = Behind { key: KEY, ledger: up_to(3, 4, 20), seen: up_to(0, 9, 70) };
-    let found = node.trust.raised(Some(vec![behind]), Time(START.0 + GRACE), &window());
+    let found = node.trust.finish_raising(Some(vec![behind]), Time(START.0 + GRACE), &window());
     assert_eq!(found, Found { behind: vec![behind], claimants: vec![PeerIndex(1)] });
     // There may be more that nobody has seen.
     assert_eq!(node.settle(5 * SLOT_NS), None);
@@ -272,7 +273,7 @@ fn a_source_is_disputed_also_if_a_liar_has_raised_the_target_before() {
         node.hear(peer, LONG_AGO, claim);
         if let Some(seen) = floor(&mut node.trust, 1) {
             let behind = ledger.reconcile(&[(KEY, seen)]).expect("it is written");
-            let found = node.trust.raised(Some(behind), Time(START.0 + 1), &window());
+            let found = node.trust.finish_raising(Some(behind), Time(START.0 + 1), &window());
             assert_eq!(found.behind.len(), usize::from(peer == 1), "the ledger is reported once");
         }
     }
@@ -293,7 +294,7 @@ fn an_old_ledger_is_no_matter_two_epochs_after_the_start() {
         node.hear(3, LONG_AGO, Some(up_to(source, 9, 70)));
         assert!(floor(&mut node.trust, later).is_some());
         let behind = Behind { key: KEY, ledger: up_to(3, 4, 20), seen: up_to(0, 9, 70) };
-        node.trust.raised(Some(vec![behind]), Time(START.0 + later), &window());
+        node.trust.finish_raising(Some(vec![behind]), Time(START.0 + later), &window());
         assert_eq!(node.trust.clearance() == Clearance::Everything, is_trusted);
         node.trust.ask_again();
     }
@@ -314,7 +315,7 @@ fn a_claim_ends_where_a_former_process_can_have_signed_and_is_taken_once() {
     let claim = |target| Watermarks::from([(KEY, up_to(target, target, 1 << 40))]);
     assert!(trust.take_claims(PeerIndex(1), claim(1 << 50), &Watermarks::new(), present(), START));
     assert_eq!(floor(&mut trust, 1), Some(up_to(0, 10, 84)));
-    assert_eq!(trust.raised(Some(vec![]), START, &window()), Found::default());
+    assert_eq!(trust.finish_raising(Some(vec![]), START, &window()), Found::default());
     let later = ChainTime { epoch: Epoch(11), slot: Slot(93) };
     assert!(!trust.take_claims(PeerIndex(1), claim(10), &Watermarks::new(), later, START));
     assert_eq!(floor(&mut trust, 1), None);
@@ -326,12 +327,12 @@ fn a_ledger_that_cannot_write_is_asked_again() {
     (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, Some(up_to(8, 9, 70))));
     assert!(node.settle(1).is_some());
     assert!(floor(&mut node.trust, 1).is_some());
-    node.trust.raised(None, START, &window());
+    node.trust.finish_raising(None, START, &window());
     let again = START.plus_ms(RETRY_MS);
     assert_eq!(node.trust.clearance(), Clearance::Nothing);
     assert_eq!(node.trust.deadline(START, &window()), Some(again));
     assert!(floor(&mut node.trust, again.0 - START.0).is_some());
-    node.trust.raised(Some(vec![]), again, &window());
+    node.trust.finish_raising(Some(vec![]), again, &window());
     assert_eq!(node.trust.clearance(), Clearance::Everything);
 }
 
@@ -341,7 +342,7 @@ fn what_is_told_while_the_ledger_writes_is_not_lost() {
     node.hear(1, LONG_AGO, Some(up_to(8, 9, 70)));
     assert!(floor(&mut node.trust, 1).is_some());
     node.hear(2, LONG_AGO, Some(up_to(8, 9, 80)));
-    node.trust.raised(Some(vec![]), START, &window());
+    node.trust.finish_raising(Some(vec![]), START, &window());
     assert_eq!(floor(&mut node.trust, 1), Some(up_to(0, 9, 80)));
 }
 
@@ -351,7 +352,7 @@ fn doubt_begins_everything_anew() {
     (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, None));
     assert!(node.settle(1).is_some());
     node.trust.doubt(Time(START.0 + 50));
-    assert!(node.trust.clearance() == Clearance::Nothing && node.trust.asks(PeerIndex(1)));
+    assert!(node.trust.clearance() == Clearance::Nothing && node.trust.awaits_claim_of(PeerIndex(1)));
     (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, None));
     assert!(node.settle(51).is_some());
 }
@@ -360,7 +361,7 @@ fn doubt_begins_everything_anew() {
 fn the_operator_is_told_from_when_on_the_node_signs() {
     let told = |others, faults, slot: i64| {
         let trust = Trust::new(ClusterSize { others, faults }, Time(slot * SLOT_NS), None);
-        let check = trust.check(&Clocks::default(), &window()).expect("it does not trust its ledger");
+        let check = trust.progress(&Clocks::default(), &window()).expect("it does not trust its ledger");
         assert_eq!((check.answered, check.is_time_confirmed), (0, false));
         (check.needed, check.blocks_from.0, check.votes_from.0, check.all_from.0)
     };
@@ -373,9 +374,9 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
     let mut node = Starting::in_time(3, 1);
     node.hear(1, LONG_AGO, None);
     node.settle(0);
-    assert_eq!(node.trust.check(&node.time, &window()).map(|check| check.answered), Some(1));
+    assert_eq!(node.trust.progress(&node.time, &window()).map(|check| check.answered), Some(1));
     node.hear(2, Time(START.0 - EPOCH_NS + 1), None);
-    let check = node.trust.check(&node.time, &window()).expect("one may lie");
+    let check = node.trust.progress(&node.time, &window()).expect("one may lie");
     assert_eq!(
         (check.answered, check.is_time_confirmed),
         (1, true),
@@ -383,7 +384,7 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
     );
     node.hear(3, LONG_AGO, None);
     assert!(node.settle(0).is_some());
-    assert_eq!(node.trust.check(&node.time, &window()), None, "it trusts its ledger");
+    assert_eq!(node.trust.progress(&node.time, &window()), None, "it trusts its ledger");
 }
 
 #[test]
@@ -420,14 +421,14 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
     let mut node = Starting::in_time(3, 1);
     for (peer, linked) in [(1, LONG_AGO), (2, START)] {
         node.hear(peer, LONG_AGO, None);
-        node.trust.linked(PeerIndex(peer), Some(linked));
+        node.trust.set_linked_since(PeerIndex(peer), Some(linked));
     }
     assert_eq!(node.settle(GRACE), None);
     assert_eq!(node.allows(84, (9, 10)), (false, false));
     node.hear(3, START, None);
     assert_eq!(node.settle(GRACE), None, "it may have been restored too");
     node.trust.set_listening_since(PeerIndex(3), Some(LONG_AGO));
-    node.trust.linked(PeerIndex(3), Some(START));
+    node.trust.set_linked_since(PeerIndex(3), Some(START));
     assert!(node.settle(GRACE).is_some());
 }
 

@@ -26,9 +26,17 @@ pub(super) struct Jobs {
     recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// The attempted actions that are still due, each with the earliest time of its retry and its last error.
-    tried: Vec<(Action, Instant, Option<String>)>,
+    /// The latest attempt of each action that is still due.
+    attempts: Vec<Attempt>,
     pub(super) has_deleted_former: bool,
+}
+
+/// A finished job.
+struct Attempt {
+    action: Action,
+    /// The earliest time at which the action may run again.
+    retry_at: Instant,
+    error: Option<String>,
 }
 
 fn is_same_kind(one: &Action, other: &Action) -> bool {
@@ -46,27 +54,27 @@ impl Jobs {
             recovery,
             tasks: JoinSet::new(),
             running: Vec::new(),
-            tried: Vec::new(),
+            attempts: Vec::new(),
             has_deleted_former: false,
         }
     }
 
     /// Forgets the attempts of actions that are not due any more.
     pub(super) fn keep_only(&mut self, due: &[Action]) {
-        self.tried.retain(|(action, ..)| due.contains(action));
+        self.attempts.retain(|attempt| due.contains(&attempt.action));
     }
 
     /// Returns the actions that are due and have failed, with the cause.
     pub(super) fn failures(&self) -> impl Iterator<Item = (&Action, &str)> {
-        self.tried.iter().filter_map(|(action, _, why)| Some((action, why.as_deref()?)))
+        self.attempts.iter().filter_map(|attempt| Some((&attempt.action, attempt.error.as_deref()?)))
     }
 
     /// Starts a job for the action, unless the action was attempted recently or a job of its kind is running.
     pub(super) fn start(&mut self, action: Action) {
         let is_paused =
-            self.tried.iter().any(|(tried, retry_at, _)| *tried == action && Instant::now() < *retry_at);
-        let is_kind_running = self.running.iter().any(|running| is_same_kind(running, &action));
-        if is_paused || is_kind_running {
+            self.attempts.iter().any(|attempt| attempt.action == action && Instant::now() < attempt.retry_at);
+        let has_similar_job = self.running.iter().any(|running| is_same_kind(running, &action));
+        if is_paused || has_similar_job {
             return;
         }
         self.running.push(action.clone());
@@ -90,24 +98,30 @@ impl Jobs {
             self.has_deleted_former = true;
         }
         self.running.retain(|running| *running != action);
-        self.tried.retain(|(tried, ..)| *tried != action);
-        self.tried.push((action, Instant::now() + pause, result.err().map(|why| why.to_string())));
+        self.attempts.retain(|attempt| attempt.action != action);
+        let error = result.err().map(|why| why.to_string());
+        self.attempts.push(Attempt { action, retry_at: Instant::now() + pause, error });
     }
 }
 
+/// Carries out one slow action.
 async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
-    if let Action::Keys(KeyAction::CarryExits(exits)) = &action {
-        let (next, _) = recovery.locks.next().ok_or("the node has no next lock")?;
-        return Ok(keys::carry_exits(&recovery.context, &next, exits).await?);
+    match action {
+        Action::Keys(KeyAction::CarryExits(exits)) => {
+            let (next_lock, _) = recovery.locks.next().ok_or("the node has no next lock")?;
+            Ok(keys::carry_exits(&recovery.context, &next_lock, &exits).await?)
+        }
+        Action::Keys(KeyAction::DeleteFormer) => {
+            Ok(recovery.context.keeper.tell(Request::DeleteFormer).await?)
+        }
+        Action::VerifyNext => run_on_own_thread(recovery, action).await,
+        _ => tokio::task::spawn_blocking(move || run_blocking_job(&recovery, action)).await?,
     }
-    if action == Action::Keys(KeyAction::DeleteFormer) {
-        return Ok(recovery.context.keeper.tell(Request::DeleteFormer).await?);
-    }
-    if action != Action::VerifyNext {
-        return tokio::task::spawn_blocking(move || run_blocking_job(&recovery, action)).await?;
-    }
-    // Verifying a lock can be slow, so it gets its own thread. The runtime waits for its blocking pool at shutdown, but not for this
-    // thread.
+}
+
+/// Runs a very slow job on its own thread. In the runtime's blocking pool, the job would delay the node's shutdown, because the runtime
+/// waits for that pool.
+async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     let (sender, result) = oneshot::channel();
     std::thread::Builder::new()
         .name("next-lock".to_owned())
@@ -115,19 +129,24 @@ async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), 
     result.await?
 }
 
+/// Carries out an action that blocks its thread.
 fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
     let context = &recovery.context;
     let data = &recovery.context.config.data;
     match action {
         Action::VerifyNext => {
-            if !recovery.locks.verify_next(&context.lock_rotation(), &context.config.membership())? {
+            let has_next_lock =
+                recovery.locks.verify_next(&context.lock_rotation(), &context.config.membership())?;
+            if !has_next_lock {
                 return Err("its file is missing".into());
             }
             tracing::debug!(topic = "change", "the next cluster lock is verified");
         }
         Action::SweepParcels => recovery.parcels.sweep(),
         Action::StoreBrake(slashed) => {
-            store::brake::write_slashed(data, &store::brake::read(data)?.slashed | &slashed)?
+            let stored = store::brake::read(data)?.slashed;
+            let all_slashed = stored.union(&slashed).copied().collect();
+            store::brake::write_slashed(data, all_slashed)?;
         }
         Action::Keys(KeyAction::Seal(lock, recipients)) => recovery.parcels.seal(lock, &recipients)?,
         Action::Keys(KeyAction::ForgetSecret) => std::fs::remove_dir_all(data.path(names::RECOVERY))?,

@@ -13,15 +13,14 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Makes the ledger refuse everything after the epoch `last`, and warns if that is news from the peers. The node keeps running, because its
-/// shares can still sign exits.
+/// Makes the ledger refuse everything after the epoch `last`. Warns the operator if the node has learned of that epoch only from its peers.
+/// The node keeps running, because its shares can still sign exits.
 pub(super) async fn expire(context: &Context, last: Epoch) {
-    let had_promised = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
+    let did_ledger_know = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    if context.ends.watch().borrow().last_epoch() != Some(last) {
-        return;
-    }
-    if !had_promised {
+    // The epoch may also come from a recovered lock, which needs no warning.
+    let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
+    if is_proven_by_peers && !did_ledger_know {
         tracing::warn!(
             topic = "change",
             "the other operators have proven that the key shares of this node end with epoch {last}, so it signs no later \
@@ -52,22 +51,23 @@ pub(super) async fn carry_exits(
     next: &cluster::Lock,
     wanted: &BTreeSet<Exit>,
 ) -> Result<(), crate::Error> {
-    let share = context.lock.share_index(&context.key.public_key()).expect("a running node is in its lock");
+    let share_index =
+        context.lock.share_index(&context.key.public_key()).expect("a running node is in its lock");
     let consent = block_in_place(|| {
         let mut pending = ExitStore::partial(&context.config.data).by_validator();
         pending.retain(|(key, exit)| wanted.contains(&(*key, exit.message)));
         // An exit is signed again only if it has a valid signature of the old share, which proves that the operator wanted that exit.
-        Consent::signed_before(&pending, &context.lock, share, &context.spec)
+        Consent::signed_before(&pending, &context.lock, share_index, &context.spec)
     });
     let exits = consent.messages();
     let lock_rotation = context.lock_rotation();
     let sources = context.keystores(lock_rotation.output().join(names::KEYSTORES));
     let validators: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
     let signer = ShareSigner::open(&sources, next, &validators).await?;
-    let store = lock_rotation.exits();
+    let exits_of_next_lock = lock_rotation.exits();
     let signatures = signer.exits(&consent, &context.spec).await?;
     for ((key, message), signature) in exits.iter().zip(signatures) {
-        store.sign_anew(key, SignedVoluntaryExit { message: *message, signature })?;
+        exits_of_next_lock.store_newly_signed(key, SignedVoluntaryExit { message: *message, signature })?;
     }
     Ok(())
 }

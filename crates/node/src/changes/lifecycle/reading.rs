@@ -74,12 +74,9 @@ impl Reading {
         let brake = store::brake::read(data);
         // A ceremony or a recovery needs the key shares, so the node leaves its sandbox meanwhile. Both leaving and returning take a
         // restart.
-        let must_be_unconfined = Open::for_a_while(data).is_some();
+        let must_be_unconfined = UnconfinedReason::temporary_reason_in(data).is_some();
         let needs_restart = match &protocol.context.open {
-            Some(reason_for_no_sandbox) => {
-                let is_reason_temporary = reason_for_no_sandbox.ends();
-                is_reason_temporary && !must_be_unconfined
-            }
+            Some(reason_for_no_sandbox) => reason_for_no_sandbox.is_temporary() && !must_be_unconfined,
             None => must_be_unconfined,
         };
         Reading {

@@ -34,16 +34,27 @@ impl Surroundings<'_> {
     /// Returns the notice for the operator about this state of the key shares, or `None` if the shares are current.
     pub(super) fn notice(&self, state: &SharesState) -> Option<SharesNotice> {
         let cause = self.cause(state)?;
-        let (urgency, remedy) = match (state, state.remedy(self.now), self.next_lock_failure) {
-            (SharesState::HandingOver(_), _, Some(failure)) => (Urgency::Alarm, format!("But {failure}.")),
-            (SharesState::Removed(_), ..) => {
-                (Urgency::None, "The node then puts them away, and stops for good.".to_owned())
-            }
-            (_, None, _) => (Urgency::None, "The node switches to the new key shares by itself.".to_owned()),
-            (_, Some(Remedy::RunNewNode), _) => (Urgency::Reminder, self.remedy(Remedy::RunNewNode)),
-            (_, Some(remedy), _) => (Urgency::Alarm, self.remedy(remedy)),
-        };
+        let (urgency, remedy) = self.advice(state);
         Some(SharesNotice { cause, remedy, urgency })
+    }
+
+    /// Returns what happens next or what the operator has to do, and how urgent that is.
+    fn advice(&self, state: &SharesState) -> (Urgency, String) {
+        if matches!(state, SharesState::HandingOver(_))
+            && let Some(failure) = self.next_lock_failure
+        {
+            return (Urgency::Alarm, format!("But {failure}."));
+        }
+        if matches!(state, SharesState::Removed(_)) {
+            // This sentence follows one that says when the key shares expire.
+            return (Urgency::None, "The node then puts them away, and stops for good.".to_owned());
+        }
+        let Some(remedy) = state.remedy(self.now) else {
+            // The change is on schedule, so the operator has nothing to do.
+            return (Urgency::None, "The node switches to the new key shares by itself.".to_owned());
+        };
+        let urgency = if remedy == Remedy::RunNewNode { Urgency::Reminder } else { Urgency::Alarm };
+        (urgency, self.remedy_text(remedy))
     }
 
     fn cause(&self, state: &SharesState) -> Option<String> {
@@ -86,7 +97,7 @@ impl Surroundings<'_> {
         format!("the key shares of this node expire after epoch {last}, at {}", utc_time(time))
     }
 
-    fn remedy(&self, remedy: Remedy) -> String {
+    fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
         match remedy {
             Remedy::SettleCeremony => format!(

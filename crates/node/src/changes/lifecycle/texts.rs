@@ -27,8 +27,10 @@ const NO_RECOVERY_KEY: &str =
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
-/// The message after the former key shares were deleted. It asks for a new backup before the old backups are destroyed, because an old
-/// backup may also hold the only copy of the present shares.
+/// The message after the former key shares were deleted.
+///
+/// The operator has to destroy the old backups, because they contain the former shares. But the latest of these backups may be the only
+/// copy of the present shares. So the message asks for a new backup first.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -40,21 +42,29 @@ pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
     /// The log messages that applied at the previous step, and so are not logged again.
-    logged: BTreeSet<String>,
+    previous_messages: BTreeSet<String>,
     /// The log messages that apply at this step.
-    holding: BTreeSet<String>,
+    current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
 }
 
 impl Texts {
     pub(super) fn new(recovery: Arc<RecoveryProtocol>) -> Texts {
-        Texts { recovery, waiting: None, logged: BTreeSet::new(), holding: BTreeSet::new(), remind_at: None }
+        Texts {
+            recovery,
+            waiting: None,
+            previous_messages: BTreeSet::new(),
+            current_messages: BTreeSet::new(),
+            remind_at: None,
+        }
     }
 
     /// Updates the status with a step's findings, and logs those that are new.
     pub(super) fn show(&mut self, findings: Findings, reading: &Reading, jobs: &Jobs) {
-        self.logged = std::mem::take(&mut self.holding);
+        // A message is logged only if it did not apply at the previous step.
+        self.previous_messages = std::mem::take(&mut self.current_messages);
         self.show_locks(&findings);
+        self.show_restored_shares(&findings);
         let next_lock_failure = self.next_lock_failure(reading, jobs);
         self.show_shares(&findings, reading, next_lock_failure.as_deref());
         self.show_waiting(&findings, next_lock_failure);
@@ -62,10 +72,15 @@ impl Texts {
         self.show_backups(reading, jobs);
         self.show_former_shares(&findings, reading, jobs);
         self.show_recovery(reading, jobs);
-        let failure = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
-        let failure = failure.map(|(_, why)| why).or(reading.brake_failure.as_deref());
+        self.show_brake_failure(reading, jobs);
+    }
+
+    /// Logs an error if the list of slashed validators cannot be written or read.
+    fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
+        let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
+        let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
         if let Some(error) = failure
-            && self.should_log("brake")
+            && self.note_message("brake")
         {
             tracing::error!(
                 topic = "ledger",
@@ -75,14 +90,16 @@ impl Texts {
         }
     }
 
-    /// Notes that a log message applies at this step. Returns whether it has to be logged, because it did not apply at the previous step.
-    fn should_log(&mut self, text: &str) -> bool {
-        let is_first_in_step = self.holding.insert(text.to_owned());
-        is_first_in_step && !self.logged.contains(text)
+    /// Adds a message to those that apply at this step. Returns true if the message is new, so that the caller has to log it.
+    fn note_message(&mut self, text: &str) -> bool {
+        let is_first_in_step = self.current_messages.insert(text.to_owned());
+        is_first_in_step && !self.previous_messages.contains(text)
     }
 
-    fn show_locks(&mut self, findings: &Findings) {
+    /// Puts the peers that run another lock into the status, and warns of each peer that was not listed there before.
+    fn show_locks(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
+        // The setter returns the previous set.
         let known_before = status.set_other_locks(findings.other_locks.clone());
         for peer in findings.other_locks.difference(&known_before) {
             let peer = host.operator(*peer);
@@ -92,16 +109,22 @@ impl Texts {
                 "a peer runs another cluster lock than this node. `phalanx status` says what to do"
             );
         }
-        let Some(shares) = &findings.restored else { return };
-        status.update(|state| state.are_shares_confirmed = *shares == RestoredShares::Confirmed);
-        status.set_whom_to_ask(match shares {
-            RestoredShares::Unconfirmed(peers) => {
-                Some(whom_to_ask(peers.iter().map(|peer| (host.operator(*peer), findings.locks[peer]))))
-            }
-            _ => None,
-        });
     }
 
+    /// After a restore, shows whether the key shares are confirmed, and which operators to ask if they are not.
+    fn show_restored_shares(&self, findings: &Findings) {
+        let Context { host, status, .. } = &*self.recovery.context;
+        let Some(verdict) = &findings.restored else { return };
+        status.update(|state| state.are_shares_confirmed = *verdict == RestoredShares::Confirmed);
+        let mut advice = None;
+        if let RestoredShares::Unconfirmed(peers) = verdict {
+            let names_and_locks = peers.iter().map(|peer| (host.operator(*peer), findings.locks[peer]));
+            advice = Some(whom_to_ask(names_and_locks));
+        }
+        status.set_whom_to_ask(advice);
+    }
+
+    /// Returns the message that the next lock cannot be read or verified, if that is so.
     fn next_lock_failure(&self, reading: &Reading, jobs: &Jobs) -> Option<String> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
         let error = failure.map(|(_, why)| why).or(reading.next_failure.as_deref())?;
@@ -112,19 +135,25 @@ impl Texts {
         ))
     }
 
+    /// Shows the state of the key shares, and what the operator has to do about it.
     fn show_shares(&mut self, findings: &Findings, reading: &Reading, next_lock_failure: Option<&str>) {
         let context = Arc::clone(&self.recovery.context);
+        // A restored node decrypts parcels with the recovery secret from its backup.
+        let can_open_parcels = reading.disk.has_secret;
         let surroundings = Surroundings {
             spec: &context.spec,
             now: context.epoch(),
             finished_lock: context.lock_rotation().finished_lock(),
-            opens_parcels: reading.disk.has_secret,
+            opens_parcels: can_open_parcels,
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // At a handover the nodes switch at slightly different moments. So a brief contradiction by peers is normal, and is not shown.
-        let is_fleeting = findings.shares.stops_signing() && !findings.are_shares_replaced;
-        let notice = if is_fleeting { None } else { surroundings.notice(&findings.shares) };
+        // At a handover the nodes switch at slightly different moments, so peers briefly announce other key shares. That is shown only
+        // once it has lasted for some seconds.
+        let do_peers_have_other_shares = findings.shares.stops_signing();
+        let has_lasted = findings.are_shares_replaced;
+        let is_brief_mismatch = do_peers_have_other_shares && !has_lasted;
+        let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
         *context.status.shares.lock() = notice;
         context.status.update(|state| {
@@ -133,16 +162,21 @@ impl Texts {
         });
     }
 
+    /// Logs an urgent notice about the key shares when it is new, and again after each `REMINDER`.
     fn log_shares(&mut self, notice: Option<&SharesNotice>) {
-        let Some(notice) = notice.filter(|notice| notice.urgency != Urgency::None) else { return };
-        let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
-        if !self.should_log(&notice.cause) && !is_reminder_due {
+        let Some(notice) = notice else { return };
+        if notice.urgency == Urgency::None {
             return;
         }
-        self.remind_at = Some(Instant::now() + REMINDER);
-        match notice.urgency {
-            Urgency::Alarm => tracing::error!(topic = "change", "{}", notice.text()),
-            Urgency::Reminder | Urgency::None => tracing::warn!(topic = "change", "{}", notice.text()),
+        let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
+        let is_new = self.note_message(&notice.cause);
+        if is_new || is_reminder_due {
+            self.remind_at = Some(Instant::now() + REMINDER);
+            if notice.urgency == Urgency::Alarm {
+                tracing::error!(topic = "change", "{}", notice.text());
+            } else {
+                tracing::warn!(topic = "change", "{}", notice.text());
+            }
         }
     }
 
@@ -150,37 +184,30 @@ impl Texts {
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
         let mut text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
-        let waited_for = self.waiting;
-        self.waiting = findings.waiting;
-        match (waited_for, findings.waiting, &text) {
-            (Some(Waiting::Turn(before)), Some(Waiting::Turn(turn)), _) if before != turn => {
-                let time = utc_time(unix_time(&context.spec, turn));
-                tracing::info!(
-                    topic = "change",
-                    "too few other nodes can sign, so this node takes the new validators at {time}"
-                );
-            }
-            (before, now, Some(text)) if before != now => tracing::info!(topic = "change", "{text}"),
-            _ => {}
+        if let Some(current) = findings.waiting
+            && self.waiting != Some(current)
+        {
+            log_new_wait(&context, self.waiting, current);
         }
+        self.waiting = findings.waiting;
         if let Some(failure) = next_lock_failure {
-            if self.should_log(&failure) {
+            if self.note_message(&failure) {
                 tracing::error!(topic = "change", "{failure}");
             }
             text = Some(failure);
         }
         *context.waiting.lock() = text;
-        if findings.loses_exits && self.should_log(LOSES_EXITS) {
+        if findings.loses_exits && self.note_message(LOSES_EXITS) {
             tracing::warn!(topic = "exit", "{LOSES_EXITS}");
         }
     }
 
-    /// Warns if pending exits cannot be signed again with the new key shares.
+    /// Warns if the new key shares cannot sign the pending exits. The operator then has to sign these exits again after the switch.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
         if let Some((_, error)) = failure
-            && self.should_log(error)
+            && self.note_message(error)
         {
             tracing::warn!(
                 topic = "exit",
@@ -206,7 +233,7 @@ impl Texts {
             warnings.push(DELETED);
         }
         for text in warnings {
-            if self.should_log(text) {
+            if self.note_message(text) {
                 tracing::warn!(topic = "backup", "{text}");
             }
         }
@@ -251,6 +278,21 @@ impl Texts {
     }
 }
 
+/// Logs that the node now waits for another moment than before.
+fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
+    // A turn to switch moves to another slot only if the node has postponed it.
+    if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
+        let time = utc_time(unix_time(&context.spec, postponed_to));
+        tracing::info!(
+            topic = "change",
+            "too few other nodes can sign, so this node takes the new validators at {time}"
+        );
+    } else {
+        tracing::info!(topic = "change", "{}", waiting_text(context, current));
+    }
+}
+
+/// Describes the upcoming switch, restart or departure of this node.
 fn waiting_text(context: &Context, waiting: Waiting) -> String {
     let time = |slot| utc_time(unix_time(&context.spec, slot));
     let after = |last: Epoch| Epoch(last.0.saturating_add(1));
@@ -261,16 +303,19 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             after(last),
             keystore_hint(context)
         ),
+        // The last sentence warns the operators not to make the new validators' deposits too early.
         Waiting::Turn(slot) => format!(
             "this node takes the new validators at {}{}. Nobody pays for them until `phalanx deposit check` says so",
             time(slot),
             keystore_hint(context)
         ),
-        Waiting::Restart(slot) if context.open.is_some() => {
-            format!("this node restarts at {} to confine its network code", time(slot))
-        }
         Waiting::Restart(slot) => {
-            format!("this node restarts at {} to take part in the ceremony", time(slot))
+            let is_outside_sandbox = context.open.is_some();
+            if is_outside_sandbox {
+                format!("this node restarts at {} to confine its network code", time(slot))
+            } else {
+                format!("this node restarts at {} to take part in the ceremony", time(slot))
+            }
         }
         Waiting::Leaving(last) => format!(
             "this operator leaves the cluster. Keep the node running until {}, the end of epoch {last}: it then puts its key shares \
@@ -297,15 +342,16 @@ fn keystore_hint(context: &Context) -> String {
     )
 }
 
+/// Explains why the node still keeps its former key shares. They are deleted once every operator has a backup and a working node.
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
-        let deed = match lack {
+        let missing_step = match lack {
             Lack::Lock => "connect with the present lock",
             Lack::Backup => "run `phalanx backup`, with all key shares and with this release or a later one",
             Lack::Signatures => "be ready and attest",
         };
-        format!("{} to {deed}", names.join(", "))
+        format!("{} to {missing_step}", names.join(", "))
     };
     match retention {
         Retention::WaitFor(lacking) => {
@@ -328,6 +374,7 @@ fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
+        // A peer with the same lock is listed only if its ledger has a last epoch for the key shares.
         PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

@@ -43,12 +43,14 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether the node would accept a newer parcel: it has a recovery secret, and no next lock yet.
+    /// Whether this node would accept a newer parcel. The node must have a recovery secret to decrypt the parcel, and must have no next
+    /// lock yet.
     pub(super) fn wants_parcel(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
-    fn has_ended(&self) -> bool {
+    /// Whether operators' reports prove that the cluster has replaced this node's lock.
+    fn is_lock_replaced(&self) -> bool {
         self.context.ends.watch().borrow().end().is_some()
     }
 
@@ -77,12 +79,17 @@ impl CatchUp {
         if !self.is_newer(&parcel.label()) {
             return;
         }
-        let take = || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
-        self.note_failure("the file of `restore --parcel`".to_owned(), take());
+        let adopt_with_lock =
+            || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
+        if let Err(error) = adopt_with_lock() {
+            self.note_failure("the file of `restore --parcel`".to_owned(), &error);
+        }
     }
 
-    /// Fetches and adopts the newest parcel that a peer offers. If that parcel's lock has ended too, the node repeats this after its
-    /// switch.
+    /// Fetches and adopts the newest parcel that a peer offers.
+    ///
+    /// The cluster may have changed again since that parcel was made. The node then fetches a further parcel after it has switched to this
+    /// parcel's lock.
     pub(super) async fn adopt_offered_parcel(&self, asked: Asked<'_>, offered: &[Label]) {
         if !self.wants_parcel() {
             return;
@@ -93,7 +100,9 @@ impl CatchUp {
             Ok(Some(newest)) => self.fetch(asked, newest).await,
             Err(why) => Err(why.into()),
         };
-        self.note_failure(self.context.host.operator(asked.peer), outcome);
+        if let Err(error) = outcome {
+            self.note_failure(self.context.host.operator(asked.peer), &error);
+        }
     }
 
     /// Downloads a parcel and its cluster lock from a peer, and adopts them.
@@ -103,21 +112,20 @@ impl CatchUp {
             .await
             .ok_or("it withholds the parcel, or its copy is damaged")?;
         let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
-        // The parcel must decrypt before the node downloads its lock, which can be large.
-        block_in_place(|| self.with_secret(|node| Ok(node.decrypt(&parcel).map(drop)?)))?;
-        let label = parcel.label();
-        let mut lock = Vec::new();
-        // The peer's copy of the lock may be formatted differently, so up to twice the size on the label is accepted.
-        while lock.len() / 2 < label.lock_bytes {
-            let request = Request::Lock { hash: label.generation.lock, offset: lock.len() as u64 };
-            let part = asked.ask(&request).await.ok_or("it does not send the parcel's cluster lock")?;
-            lock.extend(&part);
-            if part.len() < PART_BYTES {
-                break;
-            }
-        }
+        // The lock can be large, so it is downloaded only if the parcel can be decrypted.
+        block_in_place(|| self.check_decrypts(&parcel))?;
+        let lock_json = download_lock(asked, &parcel.label()).await?;
         block_in_place(|| {
-            self.adopt(&parcel, &Lock::parse(&lock).map_err(|_| "it has sent a damaged cluster lock")?)
+            let lock = Lock::parse(&lock_json).map_err(|_| "it has sent a damaged cluster lock")?;
+            self.adopt(&parcel, &lock)
+        })
+    }
+
+    /// Checks that this node's recovery secret decrypts the parcel.
+    fn check_decrypts(&self, parcel: &Parcel) -> Result<(), Failure> {
+        self.with_secret(|opener| {
+            opener.decrypt(parcel)?;
+            Ok(())
         })
     }
 
@@ -128,31 +136,34 @@ impl CatchUp {
         if !self.wants_parcel() {
             return Ok(());
         }
-        let Context { config, lock, key, spec, .. } = &*self.context;
-        let (content, history) = self.with_secret(|node| {
-            Ok((node.open(parcel, next)?, node.history(parcel, next, spec.slots_per_epoch)))
+        let Context { config, lock: present, key, spec, .. } = &*self.context;
+        let (content, history) = self.with_secret(|opener| {
+            let content = opener.open(parcel, next)?;
+            Ok((content, opener.history(parcel, next, spec.slots_per_epoch)))
         })?;
         let files = NodeFiles {
             lock: next,
             new_validators: 0,
             network: &setup::ceremony::network_of_chain(
-                lock.definition.fork_version,
+                present.definition.fork_version,
                 spec.genesis.genesis_time,
             ),
             key,
             shares: &content.shares,
             history: Some(&history),
+            // The keystores share one key derivation, so the node decrypts them quickly at its start.
             protection: Protection::Pbkdf2Together,
             passphrase: self.prepare_keystores()?,
         };
-        let addresses = addresses::next_file(config, lock, &next.operators()?, content.addresses);
-        self.context.lock_rotation().recover(lock, &files, addresses.as_deref())?;
+        let addresses = addresses::next_file(config, present, &next.operators()?, content.addresses);
+        self.context.lock_rotation().recover(present, &files, addresses.as_deref())?;
         tracing::info!(
             topic = "backup",
             "the cluster has changed since the backup, and this node has got its newer key shares from a parcel"
         );
-        if next.shares_hash() != self.generation.shares && !ExitStore::partial(&config.data).load().is_empty()
-        {
+        let has_new_shares = next.shares_hash() != self.generation.shares;
+        let has_pending_exits = || !ExitStore::partial(&config.data).load().is_empty();
+        if has_new_shares && has_pending_exits() {
             tracing::warn!(
                 topic = "exit",
                 "pending exits of the backup may not carry over: check them with `phalanx exit list`"
@@ -161,8 +172,10 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Checks that the switch can replace the keystores. Returns the passphrase for the new keystores: the configured passphrase, unless
-    /// all present keystores use password files.
+    /// Creates the directory of keystores if it is missing, and checks that the switch can replace the keystores in it.
+    ///
+    /// Returns the passphrase for the new keystores. That is the configured passphrase, or `None` if all present keystores use password
+    /// files.
     fn prepare_keystores(&self) -> Result<Option<&Passphrase>, Failure> {
         let paths = self.context.config.replaced_paths();
         let passphrase = self.context.config.validator_keys_passphrase.as_ref();
@@ -174,14 +187,13 @@ impl CatchUp {
                 "the new keystores need the passphrase of the present ones, so start the node with it".into(),
             );
         }
-        let (with_password_file, without_password_file) = present.own_passwords();
-        let has_only_password_files = with_password_file > 0 && without_password_file == 0;
+        let (count_with_password_file, count_without_password_file) = present.own_passwords();
+        let has_only_password_files = count_with_password_file > 0 && count_without_password_file == 0;
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    /// Remembers why `source` has provided no key shares, and logs the reason if it has changed.
-    fn note_failure(&self, source: String, outcome: Result<(), Failure>) {
-        let Err(error) = outcome else { return };
+    /// Remembers why a peer or a file, named by `source`, has provided no newer key shares. Logs the reason if it has changed.
+    fn note_failure(&self, source: String, error: &Failure) {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());
         if previous.as_ref() != Some(&why) {
@@ -193,7 +205,9 @@ impl CatchUp {
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
-        if self.wants_parcel() && (self.has_ended() || !failures.is_empty()) {
+        let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
+        if self.wants_parcel() && seems_outdated {
+            // The advice tells the operator to get two files by hand from another operator: this node's parcel, and the cluster lock.
             return Some(format!(
                 "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
                  file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",
@@ -205,4 +219,21 @@ impl CatchUp {
         }
         Some("This node has caught up from a backup of an earlier cluster lock.".to_owned())
     }
+}
+
+/// Downloads the cluster lock that belongs to a parcel, part by part.
+async fn download_lock(asked: Asked<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
+    // The peer's copy of the lock may be formatted differently, so up to twice the size on the label is accepted.
+    let max_bytes = label.lock_bytes.saturating_mul(2);
+    let mut json = Vec::new();
+    while json.len() < max_bytes {
+        let request = Request::Lock { hash: label.generation.lock, offset: json.len() as u64 };
+        let part = asked.ask(&request).await.ok_or("it does not send the parcel's cluster lock")?;
+        json.extend(&part);
+        let is_last_part = part.len() < PART_BYTES;
+        if is_last_part {
+            break;
+        }
+    }
+    Ok(json)
 }

@@ -33,10 +33,11 @@ pub(super) enum Request {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct News {
-    /// What the responding node knows about the ends of the requested locks.
+    /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The answering node's own locks, about which the asking node may know more. Release 0.4.0 names none.
+    /// The responding node's own locks for which it lacks a proof that they were replaced. The asking node sends such proofs if it has any.
+    /// Release 0.4.0 leaves this list empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

@@ -40,7 +40,7 @@ pub(crate) struct Parcels {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the parcels of this node that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// Whether a peer has shown a parcel that this node's key has signed. After a restore the node's own copy is gone.
+    /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
     is_at_a_peer: AtomicBool,
 }
 
@@ -76,23 +76,30 @@ impl Parcels {
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
     }
 
-    /// Stores a peer's parcel, or returns `None` if the parcel is refused. Only the parcel's owner may send it, because another node could
-    /// replay an older parcel.
+    /// Stores a parcel that a peer has sent. Returns `None` if the parcel is refused, or cannot be written.
     pub(super) fn store_peer_parcel(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
         let label = parcel.label();
-        let mut written = self.written.lock();
+        let mut written_at = self.written.lock();
+        // Only the parcel's owner may send it, because another node could replay an older parcel.
         if label.node != *from {
             return None;
         }
-        let own = self.locks.summaries().into_iter().find(|own| label.is_of(own))?;
-        if written.get(&(*from, own.hash)).is_some_and(|last| last.elapsed() < WRITE_PAUSE) {
+        // The parcel must belong to this node's present or next lock.
+        let lock = self.locks.summaries().into_iter().find(|summary| label.is_of(summary))?;
+        // A peer must not keep the disk busy.
+        let was_written_recently =
+            written_at.get(&(*from, lock.hash)).is_some_and(|time| time.elapsed() < WRITE_PAUSE);
+        if was_written_recently {
             return None;
         }
-        written.insert((*from, own.hash), Instant::now());
-        let stored = self.store.lock().put(own.position(from)?, parcel);
-        stored
-            .inspect_err(|error| tracing::warn!(topic = "backup", %error, "cannot keep the parcel of a peer"))
-            .ok()
+        written_at.insert((*from, lock.hash), Instant::now());
+        let owner = lock.position(from)?;
+        let result = self.store.lock().put(owner, parcel);
+        if let Err(error) = result {
+            tracing::warn!(topic = "backup", %error, "cannot keep the parcel of a peer");
+            return None;
+        }
+        Some(())
     }
 
     pub(super) fn get(&self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
@@ -118,11 +125,14 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether a peer stores a parcel of this node, which the node then has to replace. The parcel is downloaded and its
-    /// signature checked, because a false label must not make the node seal shares that no backup needs.
+    /// Finds out whether the peer stores a parcel of this node. If so, the node lifecycle later seals a new parcel to overwrite it.
+    ///
+    /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
+    /// its signature is checked.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
-        let is_known = self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
-        if is_known {
+        let knows_of_own_parcel =
+            self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
+        if knows_of_own_parcel {
             return;
         }
         let Some(label) = news.parcels.first() else { return };
@@ -133,17 +143,24 @@ impl Parcels {
         }
     }
 
-    /// Sends a peer this node's parcels that the peer accepts but lacks, and notes which parcels the peer now stores.
+    /// Sends this node's parcels to a peer, and remembers which of them the peer stores. `news` is the peer's latest response. It lists the
+    /// locks for which the peer accepts parcels, and the parcels that the peer already has.
     pub(super) async fn send_parcels(&self, asked: Asked<'_>, news: &News) {
-        let mut receipts = Vec::new();
-        let wanted = self.locks.summaries().into_iter().filter(|own| news.locks.contains(&own.hash));
-        let labels: Vec<Label> = wanted.filter_map(|own| self.label(&self.me, own.hash)).collect();
-        for label in labels {
-            if news.parcels.contains(&label) || self.send_parcel(asked, &label).await {
-                receipts.push(label);
+        let accepted_locks =
+            self.locks.summaries().into_iter().filter(|lock| news.locks.contains(&lock.hash));
+        let own_labels: Vec<Label> =
+            accepted_locks.filter_map(|lock| self.label(&self.me, lock.hash)).collect();
+        let mut stored_at_peer = Vec::new();
+        for label in own_labels {
+            let mut is_stored = news.parcels.contains(&label);
+            if !is_stored {
+                is_stored = self.send_parcel(asked, &label).await;
+            }
+            if is_stored {
+                stored_at_peer.push(label);
             }
         }
-        self.receipts.lock().insert(asked.peer, receipts);
+        self.receipts.lock().insert(asked.peer, stored_at_peer);
     }
 
     /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
@@ -171,8 +188,16 @@ impl Parcels {
         let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
             // A node with a next lock runs unconfined, so it can read the new keystores itself.
             Some((lock, next)) => {
-                parcel::seal(&context.config, &context.key, (&lock, next.lock.generation), true, recipients)?
+                let is_next_lock = true;
+                parcel::seal(
+                    &context.config,
+                    &context.key,
+                    (&lock, next.lock.generation),
+                    is_next_lock,
+                    recipients,
+                )?
             }
+            // The hash is that of the present lock. Its key shares are held by another process, the keeper, which seals the parcel.
             None => {
                 let request = request::Request::Seal(recipients.to_vec());
                 let answer = Handle::current().block_on(context.keeper.ask(request))?;

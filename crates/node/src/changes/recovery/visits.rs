@@ -1,4 +1,6 @@
 //! Visits the nodes that are not connected to this node: absent peers, and operators that the cluster has removed.
+//!
+//! A *visit* is a short connection under a second identity. It works even if the other node no longer accepts this node as a peer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,26 +18,32 @@ use super::messages::{Asked, LIMITS, SUBPROTOCOL};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The longest pause between two visits by a node that was not restored. It is long because an absent node is usually just switched off.
+/// The longest pause between two attempts to reach a disconnected node. The pause is long because such a node is usually just switched off.
+/// A restored node retries sooner, because it may need a parcel from the other node.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
 impl RecoveryProtocol {
-    /// Visits the disconnected peers at growing intervals. The interval is reset when a peer announces other key shares.
+    /// Keeps trying to reach the disconnected peers over short extra connections, to exchange proofs and parcels with them.
+    ///
+    /// The pause between two attempts doubles. It is reset when all peers are connected, or when a peer announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
+        // A restored node may need a parcel from a peer, so its pauses stay short.
         let longest_pause = if *is_restored { LONGEST_PAUSE } else { LONGEST_VISIT_PAUSE };
         let mut other_shares = host.other_shares();
         let mut pause = FIRST_PAUSE;
         let mut due = Instant::now();
         loop {
-            let before = host.connected();
+            // A peer counts as absent only if it is disconnected both before and after this sleep.
+            let connected_before = host.connected();
             sleep(FIRST_PAUSE).await;
-            let present = &before | &host.connected();
-            let absent: Vec<_> = self.peers().filter(|peer| !present.contains(peer)).collect();
-            if absent.is_empty() || other_shares.has_changed().unwrap_or(false) {
+            let recently_connected = &connected_before | &host.connected();
+            let absent: Vec<_> = self.peers().filter(|peer| !recently_connected.contains(peer)).collect();
+            let has_peer_announced_other_shares = other_shares.has_changed().unwrap_or(false);
+            if absent.is_empty() || has_peer_announced_other_shares {
                 other_shares.mark_unchanged();
                 pause = FIRST_PAUSE;
                 due = Instant::now();
@@ -48,8 +56,10 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Visits each removed operator's node until that node has the proof that its key shares have ended. The removed node may be unable to
-    /// dial any operator that it knows, so it cannot ask for the proof. There is no time limit, because its machine may return at any time.
+    /// Keeps connecting to the nodes of removed operators, until each node has the proof that the cluster has new key shares.
+    ///
+    /// A removed node may be unable to dial anyone, and then cannot ask for that proof. There is no time limit, because a removed node may
+    /// be switched on again at any time.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
@@ -81,9 +91,11 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Visits the nodes of removed operators, and sends them the proofs that they lack. Returns the nodes that already had all proofs.
+    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that already had all
+    /// proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
+        // Removed nodes have no position in the cluster. The temporary host needs an index for each node, so any unused index will do.
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
         let mut visited = Vec::new();
         for (index, public_key) in free_indices.zip(nodes) {
@@ -93,10 +105,12 @@ impl RecoveryProtocol {
         }
         let Some(host) = self.start_visit(visited.clone()).await else { return Vec::new() };
         let inform = async |node: &PeerConfig| {
-            let news = self.exchange_ends(reach(&host, node.index).await?, &node.public_key).await?;
-            let has_lacked_proof = self.context.ends.watch().borrow().proofs_for(&news.unsettled).is_some();
+            let connection = reach(&host, node.index).await?;
+            let response = self.exchange_proofs(connection, &node.public_key).await?;
+            let was_sent_proofs =
+                self.context.ends.watch().borrow().proofs_for(&response.unsettled).is_some();
             // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
-            if has_lacked_proof { None } else { Some(node.public_key) }
+            if was_sent_proofs { None } else { Some(node.public_key) }
         };
         let informed = join_all(visited.iter().map(inform)).await;
         host.shutdown().await;

@@ -132,7 +132,7 @@ impl<'a> PendingChanges<'a> {
 
     /// The same, except for an exit, which the shares of any lock can sign.
     pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
-        if content.is_exit() { Ok(()) } else { self.require_current_lock() }
+        if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }
 
     /// Keeps the node from deciding anything, and reads what it has written. An operator may have taken hours to answer.

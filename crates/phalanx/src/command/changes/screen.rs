@@ -54,7 +54,7 @@ pub(super) fn conflicts(board: &Board, entry: &Entry) -> Vec<String> {
             && other.content().conflicts_with(entry.content())
     };
     let warning = |other: &Entry| {
-        let consequence = match (entry.content().is_exit(), other.content().is_exit()) {
+        let consequence = match (entry.content().publishes_exits(), other.content().publishes_exits()) {
             (true, _) => {
                 "changes the lock. If this exit lacks approvals when the nodes switch, suggest it again"
             }

@@ -1,0 +1,36 @@
+//! What the rollback check reports to the operator: why the ledger is trusted, or what the node still waits for.
+
+use eth::{Epoch, Slot};
+use qbft::PeerIndex;
+
+/// Why a ledger is trusted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TrustReason {
+    /// The chain has not begun: nothing can have been signed.
+    BeforeGenesis,
+    /// There are no other operators.
+    Alone,
+    /// The operator vouches for the ledger.
+    Operator,
+    /// These peers reported what they have seen of this node.
+    Peers(Vec<PeerIndex>),
+    /// Too few peers replied, but two epochs have passed, so the duties of a former process are over.
+    Waited,
+}
+
+/// What a node waits for while it does not trust its ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StartCheck {
+    /// How many peers have reported what they saw of this node, and have been linked to it for long enough.
+    pub answered: usize,
+    /// How many peers must have answered for the ledger to be trusted.
+    pub needed: usize,
+    /// Whether peers' clocks and the beacon node's head have confirmed the time.
+    pub is_time_confirmed: bool,
+    /// The first slot for which the node signs a block, even if no further peer replies.
+    pub blocks_from: Slot,
+    /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
+    pub votes_from: Epoch,
+    /// The first epoch in which the rollback check withholds no attestation, even if the chain has not justified a recent source.
+    pub all_from: Epoch,
+}
