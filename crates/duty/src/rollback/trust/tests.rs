@@ -177,7 +177,7 @@ fn who_can_ask_nobody_signs_above_all_that_can_have_been_signed() {
     assert_eq!(node.store(5 * SLOT_NS), Some(up_to(0, 10, 84)));
     assert_eq!(node.allows(88, (9, 11)), (true, true));
     let lagging = Signable::Attestation { source: Epoch(8), target: Epoch(11) };
-    assert!(!node.trust.clearance().allows(lagging) && node.trust.clearance().lacks_source(lagging));
+    assert!(!node.trust.clearance().allows(lagging) && node.trust.clearance().awaits_later_source(lagging));
     assert_eq!(node.settle(2 * EPOCH_NS - 1), None);
     assert_eq!(node.settle(2 * EPOCH_NS), Some(TrustReason::Waited));
     assert!(node.trust.clearance().allows(lagging), "after two epochs votes follow the chain");
@@ -392,13 +392,13 @@ fn a_vote_waits_for_the_chain_only_if_nothing_but_its_source_is_too_early() {
     let missing = FormerSignatures::by(Slot(83), 8);
     let vote = |(source, target)| Signable::Attestation { source: Epoch(source), target: Epoch(target) };
     let waits = |stored, votes: [(u64, u64); 4]| {
-        votes.map(|one| Clearance::Above(missing, stored).lacks_source(vote(one)))
+        votes.map(|one| Clearance::Above(missing, stored).awaits_later_source(vote(one)))
     };
     let votes = [(8, 11), (9, 11), (8, 10), (9, 10)];
     assert_eq!(waits(up_to(0, 10, 84), votes), [true, false, false, false]);
     assert_eq!(waits(up_to(0, 9, 84), votes), [false; 4], "the ledger does not refuse the others yet");
     let block = Signable::Block { slot: Slot(84) };
-    assert!(!Clearance::Above(missing, up_to(0, 10, 84)).lacks_source(block));
+    assert!(!Clearance::Above(missing, up_to(0, 10, 84)).awaits_later_source(block));
 }
 
 #[test]
