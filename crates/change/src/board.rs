@@ -207,8 +207,8 @@ impl Board {
             if proposed.changes_lock() {
                 return true;
             }
-            // Other changes wait only if the ceremony goes well. So operators can still change their fees while a failed ceremony is
-            // stuck.
+            // A ceremony that runs or has finished also holds back changes that need no ceremony. A failed ceremony does not, because it
+            // may be stuck for long, and operators must still be able to change their fees.
             return matches!(state, State::Agreed | State::Done);
         }
         match state {

@@ -89,8 +89,8 @@ impl ExitRecord {
         recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// Returns one sentence per holder, which says of how many validators the holder has exits. Only validators that `is_selected` accepts
-    /// are counted.
+    /// Returns one sentence per holder, such as "operator 1 has exit files of 3 validators". Only validators that `is_selected` accepts are
+    /// counted.
     ///
     /// All former operators are merged into one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {

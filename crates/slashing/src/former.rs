@@ -15,7 +15,9 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns the bound on what can have been signed by the slot `present`. `slots_per_epoch` must not be zero.
+    /// Returns the highest slot and epochs that a node can have signed when the chain is at slot `present`.
+    ///
+    /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
         FormerSignatures { slot: Slot(present.0.saturating_add(1)), slots_per_epoch }
     }

@@ -330,10 +330,11 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Checks that each of the `unknown` validators is listed in a declared history, because an exported history can lack keys by mistake. On
-/// success, returns `declared` unchanged.
+/// Checks that the operator's signing history files (`declared`) list every validator that the ledger does not know yet (`unknown`). An
+/// exported history can lack validators by mistake. On success, returns `declared` unchanged.
 ///
-/// A history counts only if its file can be marked as imported. Otherwise a later ledger could start from the same, outdated history.
+/// After an import, the node marks the file so that it is never imported again. A file that cannot be marked does not count. If the ledger
+/// were lost, the next ledger would start from that file, and would lack everything signed in between.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],

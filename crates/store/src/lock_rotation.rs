@@ -101,8 +101,8 @@ impl NodePaths {
             );
             return Err(Error::Setting { flag: "--slashing-ledger-file", why });
         }
-        // The switch puts new keystores at the top of the directory. There they would hide keystores in a validator client's
-        // subdirectories. So all present keystores must be named `keystore-*`, lie at the top, and state their public key.
+        // A lock rotation writes its keystores directly into this directory, where they would hide any keystores in subdirectories. So
+        // the directory must already have Phalanx's own layout: files named `keystore-*` that state their public key.
         let has_phalanx_layout = |(path, public_key): (&Path, Option<PublicKeyBytes>)| {
             let has_usual_name =
                 path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"keystore-"));
@@ -333,7 +333,7 @@ struct FirstEpochContent {
 }
 
 impl FirstEpoch {
-    /// Returns the marker's location in this data directory.
+    /// Returns a handle to the file that records the epoch in which new key shares begin. Nothing is read yet.
     pub fn of(data: &DataDirectory) -> FirstEpoch {
         FirstEpoch(data.path(names::FIRST_EPOCH))
     }

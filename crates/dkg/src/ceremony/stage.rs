@@ -54,7 +54,9 @@ const RESHARING: &[Stage] = &[
 ];
 
 impl Stage {
-    /// Returns the stage's number on the wire, from 0, in a ceremony that makes new keys. [`Plan::step`] covers all kinds of ceremony.
+    /// Returns the number that stands for this stage in messages. The first stage has number 0.
+    ///
+    /// This numbering holds only for a ceremony that makes new keys. For any other ceremony, use [`Plan::step`].
     pub fn step(self) -> u64 {
         self as u64
     }

@@ -93,7 +93,7 @@ enum FloorWrite {
 pub(crate) struct Found {
     /// The validators for which peers have seen signatures that the ledger lacked.
     pub(crate) behind: Vec<Behind>,
-    /// The peers that claim to have seen more.
+    /// The peers that have reported signatures of this node which its ledger lacked.
     pub(crate) claimants: Vec<PeerIndex>,
 }
 
@@ -334,7 +334,7 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // A peer counts as having answered if it has seen this node's signatures for a whole epoch before the check began.
+        // A peer's report is useful only if the peer was already watching this node one epoch before the check began.
         let has_seen_enough = |peer: &&PeerIndex| {
             self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.began)
         };
@@ -342,7 +342,8 @@ impl Trust {
         let mut signing_from = self.began;
         let mut limits_ns = 2 * epoch_ns;
         if self.size.faults == 0 {
-            // A cluster that tolerates no faulty node assumes that a former process ran for one more epoch, and waits for two epochs.
+            // The cluster is too small to rely on its peers' reports. So this node assumes that its former process goes on signing for
+            // one epoch, and starts to sign one further epoch after that.
             former_process_end = after(self.began, epoch_ns);
             signing_from = after(self.began, 2 * epoch_ns);
             limits_ns += epoch_ns;

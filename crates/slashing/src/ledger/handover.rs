@@ -38,7 +38,7 @@ impl<S: Store> Ledger<S> {
             if latest_signed > handover.last_epoch {
                 return Ok(Err(latest_signed));
             }
-            // This stores the handover.
+            // `expire` writes the last epoch to the store. From then on the ledger refuses every later epoch.
             self.expire(handover)?;
         }
         Ok(Ok(()))

@@ -201,7 +201,10 @@ impl CatchUp {
         }
     }
 
-    /// Describes the progress of catching up from an old backup, for the status.
+    /// Returns the status text of a node that was restored from an old backup, and needs newer key shares from its peers.
+    ///
+    /// The shares come in a parcel, which is an encrypted backup that the peers hold. While the parcel is missing, the text says how to
+    /// get it by hand.
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
