@@ -11,7 +11,7 @@ use eth::Root;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tokio::task::JoinHandle;
 
-use super::codec::{self, PageReply, Question, Request};
+use super::codec::{self, PageReply, Question};
 use crate::clock::EpochClock;
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, names};
