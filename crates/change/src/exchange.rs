@@ -72,7 +72,9 @@ impl Question {
             return Vec::new();
         }
         let mut entries = board.entries();
-        entries.retain(|entry| self.understands(entry) && self.has_room_for(entry));
+        let full_authors = self.authors_at_their_limit();
+        entries.retain(|entry| self.understands(entry));
+        entries.retain(|entry| self.has.contains_key(&entry.id) || !full_authors.contains(&entry.author.0));
         // First come the suggestions that the asking node already has. Within each group, more approvals come first. So an author who
         // floods the nodes with suggestions cannot crowd out the suggestions of other authors.
         entries.sort_by_key(|entry| {
@@ -106,16 +108,18 @@ impl Question {
         }
     }
 
-    /// Whether the asking node already has this suggestion, or is still below its limit of suggestions from the same author.
-    fn has_room_for(&self, entry: &Entry) -> bool {
-        if self.has.contains_key(&entry.id) {
-            return true;
-        }
+    /// Returns the authors of whom the asking node has so many suggestions that it accepts no further one.
+    fn authors_at_their_limit(&self) -> Vec<u8> {
         let authors = self
             .has
             .values()
             .filter_map(|operators_by_kind| operators_by_kind.get(&Kind::Suggestion)?.first());
-        authors.filter(|author| **author == entry.author.0).count() < PER_AUTHOR
+        let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
+        for author in authors {
+            *suggestions_by_author.entry(*author).or_default() += 1;
+        }
+        suggestions_by_author.retain(|_, count| *count >= PER_AUTHOR);
+        suggestions_by_author.into_keys().collect()
     }
 
     /// Whether the asking node has this operator's statement of this kind about the suggestion `id`.

@@ -97,7 +97,8 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
         None => expected_owner.validators.clone(),
     };
     require_declared(path, &unknown, declaration::read_all(data, &expected_owner)?)?;
-    if ledger_exists {
+    // A node's first start may have created the ledger meanwhile.
+    if exists(path)? {
         // This second look also checks that the ledger belongs to this cluster and network.
         SqliteStore::examine(path, Some(&expected_owner))?;
     } else {

@@ -74,10 +74,10 @@ impl Reading {
         let brake = store::brake::read(data);
         // A ceremony or a recovery needs the key shares, so the node leaves its sandbox meanwhile. Both leaving and returning take a
         // restart.
-        let must_be_unconfined = UnconfinedReason::temporary_reason_in(data).is_some();
+        let must_be_unconfined = || UnconfinedReason::temporary_reason_in(data).is_some();
         let needs_restart = match &protocol.context.open {
-            Some(reason_for_no_sandbox) => reason_for_no_sandbox.is_temporary() && !must_be_unconfined,
-            None => must_be_unconfined,
+            Some(reason_for_no_sandbox) => reason_for_no_sandbox.is_temporary() && !must_be_unconfined(),
+            None => must_be_unconfined(),
         };
         Reading {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
