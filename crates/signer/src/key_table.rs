@@ -30,11 +30,11 @@ pub struct KeyTable {
     /// says what its bytes stand for and vouches for nothing.
     decoded: Mutex<BTreeMap<SignatureBytes, Decoded>>,
     /// What this process has just signed, with key shares that were compared with the lock.
-    own: Mutex<BTreeSet<OwnSignature>>,
+    own: Mutex<BTreeSet<TrustedSignature>>,
 }
 
 /// A validator, its share, a signing root, and the share's signature of it.
-pub type OwnSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
+pub type TrustedSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
 
 /// The keys of one validator. They may be decoded later.
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl KeyTable {
 
     /// Takes signatures that this process has made, so that they count as valid once. Verifying one costs more than making it,
     /// and the combined signature is verified in any case.
-    pub fn trust(&self, signatures: impl IntoIterator<Item = OwnSignature>) {
+    pub fn trust(&self, signatures: impl IntoIterator<Item = TrustedSignature>) {
         let mut own = self.own.lock();
         for signature in signatures {
             if own.len() >= MOST_OWN {

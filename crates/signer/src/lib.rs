@@ -25,7 +25,7 @@ mod share_signer;
 mod signers;
 
 pub use assignment::{Assignment, VALIDATOR_CLIENT};
-pub use key_table::{KeyTable, OwnSignature, ValidatorKeys, batch_seed};
+pub use key_table::{KeyTable, TrustedSignature, ValidatorKeys, batch_seed};
 pub use remote::{RemoteKeys, RemoteSigner, RemoteSignerConfig};
 pub use share_signer::{ShareSigner, ShareSources};
 pub use signers::Signers;
