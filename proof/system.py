@@ -228,7 +228,7 @@ def permit(w: World, s: State, n: Term, m: Term) -> Step:
         return implies(both(s.is_exposed(n), is_pledged(s, n, c)), epoch_of(w, m) <= w.begins_after(c))
 
     conditions = [
-        # `History::judge_vote`, `Vote::tolerates`, `History::above_vote_floor` and `History::judge_block`.
+        # `History::judge_vote`, `check_not_slashable_with`, `check_vote_floor` and `History::judge_block`.
         w.rule("double vote", implies(is_vote, no_record(lambda a: is_double(w, m, a)))),
         w.rule("double block", implies(no(is_vote), no_record(lambda a: is_double(w, m, a)))),
         w.rule("surrounding", no_record(lambda a: surrounds(w, m, a))),
@@ -245,7 +245,7 @@ def permit(w: World, s: State, n: Term, m: Term) -> Step:
         w.rule("stored limit", implies(is_limited, s.stored(n, k) >= reach(w, s.until(n), k))),
         w.rule("source limit", implies(both(is_limited, is_vote), w.source(m) >= reach(w, s.until(n), TARGET) - 1)),
         w.assume("justification", w.every(keeps_source)),
-        # `Ceremony::begin` stores only a complete lock. The others are `Handover::judge` and `Engine::passage`.
+        # `Ceremony::begin` stores only a complete lock. The others are `Handover::judge` and `Engine::judge_request`.
         w.rule("complete lock", s.is_complete(w.lock_of(n))),
         w.rule("promise", implies(s.has_promise(n), epoch_of(w, m) <= s.promise(n))),
         w.rule("wait", no(s.waits(n))),
@@ -337,7 +337,7 @@ def hear(
     claim = mark(source, target, slot)
     # `Trust::claimed_floor`. Whatever the code believes beyond this is a step `raise_floor`.
     seen = mark(agreed, *(lower(claim(k), reach(w, s.started(n), k)) for k in (TARGET, SLOT)))
-    # `Trust::raised` asks `Trust::disputes_source` about what `Ledger::reconcile` reports.
+    # `Trust::finish_raising` asks `Trust::disputes_source` about what `Ledger::reconcile` reports.
     is_reported = either(is_behind(s, n, seen), s.top(n, SOURCE) + 1 < s.top(n, TARGET))
     is_disputed = both(is_reported, source > higher(agreed, s.top(n, SOURCE)))
 
@@ -350,7 +350,7 @@ def hear(
         return implies(is_lost(s, n, m), either(is_higher, is_source_safe(w, s, n, m)))
 
     return [
-        w.rule("vouching peers", has_honest_peer),  # `Trust::told_until`.
+        w.rule("vouching peers", has_honest_peer),  # `Trust::peers_vouch_since`.
         w.rule("dispute", no(is_disputed)),
         w.assume("delivery", w.every(is_claimed)),
         w.assume("no hiding vote", w.every(still_shows)),
@@ -391,7 +391,7 @@ def expire(w: World, s: State, n: Term, e: Term) -> Step:
 
 
 def meet(w: World, s: State, n: Term) -> Step:
-    """`Line::exchange_ends` and `Lifecycle::expire_ended_shares`: the node meets one that has the proof of its end, whoever dials."""
+    """`exchange_proofs` and `expire_replaced_shares`: the node meets one that has the proof of its end, whoever dials."""
     successor = s.successor(w.lock_of(n))
     told = expire(w, s, n, w.begins_after(successor))[1]
     has_promise = put(s.has_promise, (n,), w.rule("told end", True, s.has_promise(n)))
