@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use beacon::Problem;
 use beacon::api::ValidatorStatus;
 use cluster::GroupKey;
 use eth::SignedVoluntaryExit;
@@ -13,6 +14,9 @@ use telemetry::exits::Outcome;
 use tokio::task::spawn_blocking;
 
 use super::ChainClient;
+
+/// The pause before an exit goes to a busy beacon node once more. The next try after that is an epoch away.
+const BUSY_PAUSE: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;
 
@@ -52,7 +56,14 @@ impl ChainClient {
         if !self.is_wanted(key, exit).await {
             return false;
         }
-        let error = self.config.client.submit_exit(exit).await.err();
+        let mut error = self.config.client.submit_exit(exit).await.err();
+        if error.as_ref().is_some_and(is_busy) {
+            tokio::time::sleep(BUSY_PAUSE).await;
+            if !self.is_wanted(key, exit).await {
+                return false;
+            }
+            error = self.config.client.submit_exit(exit).await.err();
+        }
         let outcome = match &error {
             None => Outcome::Published,
             Some(error) if error.is_refusal() => Outcome::Refused,
@@ -156,4 +167,10 @@ impl ChainClient {
     fn epoch_duration(&self) -> Duration {
         Duration::from_millis(self.config.spec.slot_duration_ms * self.config.spec.slots_per_epoch)
     }
+}
+
+/// Whether a beacon node, or a gateway before it, has turned the request away only for the moment.
+fn is_busy(error: &beacon::Error) -> bool {
+    let beacon::Error::Failed { failures, .. } = error else { return false };
+    failures.iter().any(|failure| matches!(failure.problem, Problem::Status { code: 429 | 502 | 503, .. }))
 }

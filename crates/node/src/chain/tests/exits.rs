@@ -43,6 +43,8 @@ async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its
     for (status, code, expected) in [
         ("pending_queued", 400, 0),
         ("active_ongoing", 400, 1),
+        // A busy beacon node gets the exit once more.
+        ("active_ongoing", 503, 2),
         ("active_ongoing", 200, 1),
         ("active_exiting", 200, 0),
         ("active_ongoing", 200, 1),
