@@ -19,7 +19,7 @@
 //!  aggregate         adds signatures without weights, as the cluster lock requires
 //! ```
 //!
-//! This crate has no Ethereum types: a root is just 32 bytes. The crate uses no clock, socket, disk or thread. Callers supply all
+//! **Never here:** Ethereum types, a clock, a socket, a disk or a thread. A root is just 32 bytes, and callers supply all
 //! randomness, as bytes or as a seed.
 //!
 //! **Terms.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made with a

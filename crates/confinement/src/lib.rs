@@ -10,7 +10,7 @@
 //! signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on the
 //! handler.
 //!
-//! This crate does not decide which files a node may use. `store::names` and `node::keeper` decide that.
+//! **Never here:** the list of files that a node may use. That list is in `store::names` and `node::keeper`.
 //!
 //! **Read next:** `linux/filter.rs` for the calls that pass, then `linux/broker.rs`.
 

@@ -14,7 +14,7 @@
 //!   a ceremony's commands ───► handover                     the ledger promises the last epoch of the old shares
 //! ```
 //!
-//! This crate opens no socket and runs no duties. The slashing rules are in `slashing`, and the arithmetic of signatures is in `bls`.
+//! **Never here:** a socket or a duty. The slashing rules are in `slashing`, and the arithmetic of signatures is in `bls`.
 //!
 //! The crate creates an empty ledger only when its caller asks for one. No error or log line contains a secret. `xtask/src/keys.rs` lists
 //! the files of other crates that see a secret key.

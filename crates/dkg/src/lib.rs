@@ -11,7 +11,7 @@
 //! [`Ceremony::step`] takes an [`Input`] and returns [`Output`]s. All randomness comes from a seed, so the same inputs lead to
 //! the same state. A node writes its inputs to a journal and resumes from it after a crash.
 //!
-//! This crate uses no clock, socket, disk or source of randomness. The crate `net` encodes the messages and computes the digests of
+//! **Never here:** a clock, a socket, a disk or a source of randomness. The crate `net` encodes the messages and computes the digests of
 //! announcements. The crate `custody` writes the keystores.
 //!
 //! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. Most operators are both. An operator that joins a

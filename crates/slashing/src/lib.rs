@@ -15,8 +15,8 @@
 //! This crate never permits two signatures of one validator that are slashable together, whatever consensus, a leader, the beacon node or
 //! the clock do.
 //!
-//! This crate does no I/O itself: the caller supplies the [`Store`] and the current slot. The crate has no keys, no threads and no fork
-//! choice. It offers no way to make a [`Permit`] without a record in the store.
+//! **Never here:** I/O, keys, threads or the fork choice. The caller supplies the [`Store`] and the current slot. The crate offers
+//! no way to make a [`Permit`] without a record in the store.
 //!
 //! Terms:
 //!
