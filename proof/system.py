@@ -410,7 +410,9 @@ def endorse(w: World, s: State, n: Term, c: Term) -> Step:
         s.is_complete(w.lock_of(n)),
         w.rule("one change", no(s.has_promise(n))),  # `require_no_promise`.
         w.rule("true promise", signed_up_to <= last),  # `Ledger::promise_handover`.
-        w.rule("no change in the wait", no(s.waits(n))),  # `require_ready_for_ceremony`, which `phalanx edit` does not call.
+        w.rule(
+            "no change in the wait", no(s.waits(n))
+        ),  # `require_ready_for_ceremony`, which `phalanx edit` does not call.
         w.assume("timely meeting", implies(s.is_exposed(n), w.every(lambda d: no(is_pledged(s, n, d))))),
         w.assume("timely promise", implies(w.some(lambda m: is_lost(s, n, m)), w.epoch(s.now + 1) <= last)),
     ], replace(expire(w, s, n, last)[1], endorsed=put(s.endorsed, (n, c), True))
