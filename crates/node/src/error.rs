@@ -51,7 +51,7 @@ pub enum Error {
         reason: crate::restart::RestartReason,
     },
     /// The operator has left the cluster of the node's lock.
-    #[error("this operator has left the cluster, so its node does not run any more. Disable its service")]
+    #[error("{}", store::HAS_LEFT)]
     Left,
     /// The network between the nodes cannot start.
     #[error("the network between nodes cannot start: {0}")]

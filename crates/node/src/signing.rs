@@ -59,6 +59,8 @@ impl OwnSigning {
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
         let (status, validators) = (Arc::clone(&chain.config.status), chain.config.fee_recipients.len());
+        let signer_count = shares.iter().count() + remote_signers.len();
+        status.update(|state| state.starting_signers = signer_count);
         status.set_signers(signers.assignment());
         let client = Client::new(Parts {
             node: backend,
@@ -84,14 +86,17 @@ impl OwnSigning {
             None => tokio::spawn(Arc::clone(&client).run()),
         }];
         tasks.push(tokio::spawn(proposer_messages.clone().follow_builders()));
-        tasks.extend(
-            remote_signers.into_iter().map(|signer| tokio::spawn(remote::watch(signer, more.clone()))),
-        );
+        for signer in remote_signers {
+            tasks.push(tokio::spawn(remote::watch(signer, Arc::clone(&status), more.clone())));
+        }
         if let Some(shares) = shares {
             let signers = Arc::clone(&signers);
             tasks.push(tokio::spawn(async move {
                 let are_open = shares.follow(|| signers.assign(), more).await;
-                status.update(|state| state.are_keystores_locked = !are_open);
+                status.update(|state| {
+                    state.are_keystores_locked = !are_open;
+                    state.starting_signers -= 1;
+                });
             }));
         }
         OwnSigning { client, signers, selections, proposer_messages, spec, tasks }

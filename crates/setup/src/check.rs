@@ -144,6 +144,9 @@ pub async fn check(config: &Config) -> Vec<Finding> {
         Ok(membership) => membership,
         Err(error) => return without_cluster(config, Verdict::Wrong, error.to_string()).await,
     };
+    if config.files.data.node_state().has_left(membership.lock.lock_hash) {
+        return vec![Finding::new("cluster files", Verdict::Wrong, store::HAS_LEFT)];
+    }
     let node = RunningNode::ask(config, &membership).await;
     let node = node.as_ref();
     let mut findings = vec![clock(node)];

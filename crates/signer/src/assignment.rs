@@ -45,6 +45,11 @@ impl Assignment {
         self.holders.read().len()
     }
 
+    /// Whether any signer has the key share of this validator.
+    pub fn has_share_of(&self, key: &GroupKey) -> bool {
+        self.holders.read().contains_key(key)
+    }
+
     /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
     pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().get(key) {

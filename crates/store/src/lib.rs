@@ -59,3 +59,4 @@ pub mod selections;
 pub use custody::remedy;
 pub use data_directory::DataDirectory;
 pub use error::Error;
+pub use node_state::HAS_LEFT;

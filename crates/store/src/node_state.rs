@@ -5,6 +5,10 @@ use change::node_state::{Markers, NodeState};
 use crate::lock_rotation::{FirstEpoch, LockRotation, left_lock};
 use crate::{DataDirectory, names};
 
+/// What every command tells the operator of a node that has left its cluster.
+pub const HAS_LEFT: &str =
+    "this operator has left the cluster, so its node does not run any more. Disable its service";
+
 impl DataDirectory {
     /// Reads the marker files, and returns the node state that they show.
     pub fn node_state(&self) -> NodeState {

@@ -25,7 +25,7 @@ use qbft::PeerIndex;
 use signer::{Assignment, VALIDATOR_CLIENT};
 
 use crate::history::History;
-use crate::validator_status::ValidatorSummary;
+use crate::validator_status::{Stage, ValidatorSummary};
 use earnings::{Fee, Summary};
 
 pub use builders::{BuilderStatus, LostBids};
@@ -87,6 +87,10 @@ pub struct State {
     pub is_ledger_closed: bool,
     /// Whether the node has keystores, and none has opened.
     pub are_keystores_locked: bool,
+    /// How many of the node's own signers have not yet reported their key shares for the first time.
+    pub starting_signers: usize,
+    /// Whether the validator API is on, so that a validator client may have the key shares that the node's own signers lack.
+    pub has_validator_api: bool,
     /// Whether duties of the current epoch are missing.
     pub are_duties_unknown: bool,
     /// Whether the node still watches if another client signs with its validators' keys.
@@ -184,6 +188,8 @@ impl Status {
                 start_check: None,
                 is_ledger_closed: false,
                 are_keystores_locked: false,
+                starting_signers: 0,
+                has_validator_api: true,
                 are_duties_unknown: false,
                 is_checking_for_doppelgangers: false,
                 is_restored: false,
@@ -369,11 +375,29 @@ impl Status {
         *self.brake.lock() = validators;
     }
 
-    /// The validators for which nothing was signed in the last two epochs, by the name of the signer that should have signed.
+    /// The validators for which nothing signs.
+    ///
+    /// A validator client does not tell which key shares it has, so its validators count only after two epochs without a signature. If no
+    /// client can connect, a validator with duties counts as soon as all of the node's own signers have reported that they lack its share.
+    fn unsigned_keys(&self, state: &State, epoch: Epoch) -> BTreeSet<GroupKey> {
+        let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
+        let are_all_shares_known = !state.has_validator_api && state.starting_signers == 0;
+        if are_all_shares_known && let Some(signers) = self.signers.get() {
+            for validator in self.validators().iter() {
+                let has_duties = matches!(validator.stage, Stage::Active | Stage::Exiting);
+                if has_duties && !signers.has_share_of(&validator.key) {
+                    keys.insert(validator.key);
+                }
+            }
+        }
+        keys
+    }
+
+    /// The validators for which nothing signs, by the name of the signer that should sign.
     pub(crate) fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
         let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
         let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();
-        for key in self.signing.unsigned(epoch) {
+        for key in self.unsigned_keys(&self.state(), epoch) {
             let signer = self.signers.get().map(|signers| signers.name_for(&key));
             by_signer.entry(signer.unwrap_or_else(|| VALIDATOR_CLIENT.to_owned())).or_default().push(key);
         }
@@ -490,7 +514,7 @@ impl Status {
             () if is_unwitnessed => Readiness::LedgerUnwitnessed,
             () if state.is_checking_for_doppelgangers => Readiness::DoppelgangerCheck,
             () if silent_ns > 2 * epoch_ns => Readiness::ValidatorClientSilent,
-            () if !self.signing.unsigned(epoch).is_empty() => Readiness::KeysMissing,
+            () if !self.unsigned_keys(state, epoch).is_empty() => Readiness::KeysMissing,
             () if fork.as_ref().is_some_and(|fork| fork.epoch <= epoch) => Readiness::ForkUnknown,
             () if fork.is_some() => Readiness::ForkAhead,
             () => Readiness::Ready,

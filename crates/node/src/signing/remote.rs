@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use custody::{Signer as _, SignerError};
 use signer::RemoteSigner;
+use telemetry::status::Status;
 
 /// The pause between two requests for the signer's keys. It may restart with others.
 const PAUSE: Duration = Duration::from_secs(12);
@@ -13,8 +14,8 @@ const PAUSE: Duration = Duration::from_secs(12);
 const GLOAS_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// Watches a signer. `changed` is called when its keys are others than before. Never returns.
-pub(super) async fn watch(signer: Arc<RemoteSigner>, changed: impl Fn()) {
-    tokio::join!(watch_keys(&signer, changed), watch_gloas(&signer));
+pub(super) async fn watch(signer: Arc<RemoteSigner>, status: Arc<Status>, changed: impl Fn()) {
+    tokio::join!(watch_keys(&signer, &status, changed), watch_gloas(&signer));
 }
 
 /// Warns while there is time to update a signer that would refuse the messages of a scheduled Gloas.
@@ -33,7 +34,7 @@ async fn watch_gloas(signer: &RemoteSigner) {
     }
 }
 
-async fn watch_keys(signer: &RemoteSigner, changed: impl Fn()) {
+async fn watch_keys(signer: &RemoteSigner, status: &Status, changed: impl Fn()) {
     let mut known = None;
     loop {
         let listed = signer.refresh().await;
@@ -52,8 +53,11 @@ async fn watch_keys(signer: &RemoteSigner, changed: impl Fn()) {
                     "a remote signer has key shares"
                 );
             }
-            known = Some(validators);
             changed();
+            if known.is_none() {
+                status.update(|state| state.starting_signers -= 1);
+            }
+            known = Some(validators);
         }
         tokio::time::sleep(PAUSE).await;
     }

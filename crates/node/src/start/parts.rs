@@ -126,6 +126,8 @@ impl Parts<'_> {
             Some(_) => Some(OwnShares::of(self.keeper, self.ledger.clone(), &self.membership).await?),
             None => None,
         };
+        let has_validator_api = self.config.validator_api_address.is_some();
+        chain.config.status.update(|state| state.has_validator_api = has_validator_api);
         let signs = shares.is_some() || !remote_signers.is_empty();
         let own = signs
             .then(|| OwnSigning::start(backend.clone(), chain.clone(), shares, remote_signers, first_slot));

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use telemetry::node_status::{BeaconNodes, Change, Duty, NodeStatus, NodeVerdict, OperatorClients, Peer};
 use telemetry::starting;
 
-use crate::arguments::StatusOf;
+use crate::arguments::{NodeFiles, StatusOf};
 use crate::command::changes::before_first_epoch;
 use crate::command::cluster_files::runtime;
 use crate::terminal;
@@ -32,7 +32,7 @@ const MAX_CAUSES: usize = 6;
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties, and no stop lies ahead of it.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let address = arguments.running.monitoring_address;
-    let has_not_begun = before_first_epoch(&arguments.node);
+    let known_cause = why_no_status(&arguments.node);
     // An intruder in the node may have written its answer.
     confinement::confine_if_supported(|_| None).context("cannot confine this command")?;
     let runtime = runtime()?;
@@ -40,7 +40,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
         Ok(json) => json,
         Err(error) => match runtime.block_on(starting::fetch_title(address)) {
             Some(title) => return waiting(&title, arguments.json),
-            None => return Err(has_not_begun.map_or_else(|| error.into(), anyhow::Error::msg)),
+            None => return Err(known_cause.map_or_else(|| error.into(), anyhow::Error::msg)),
         },
     };
     let status = NodeStatus::deserialize(&json)
@@ -54,6 +54,15 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let will_stop =
         status.verdict.troubles.iter().any(|trouble| trouble.key == "shares_end" && trouble.level == "wrong");
     Ok(if is_working && !will_stop { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Explains why the node has no status, if its files show that it has left its cluster or has not begun yet.
+fn why_no_status(node: &NodeFiles) -> Option<String> {
+    let node_state = node.data().node_state();
+    if node_state.has_left_any() && node_state.has_left(node.lock().ok()?.lock_hash) {
+        return Some(store::HAS_LEFT.to_owned());
+    }
+    before_first_epoch(node)
 }
 
 /// Prints the state of a node whose key shares have not begun.

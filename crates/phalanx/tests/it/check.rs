@@ -53,7 +53,11 @@ fn each_part_of_a_node_is_examined_by_itself() {
         place.path(),
         &[&peers, "--builder-api", &format!("--builder-urls={open},{nowhere}/key")],
     );
-    report.says("spares", "good", "survives 1 failed node").says("spares", "good", "has no second one");
+    report.says("spares", "good", "survives 1 failed node").says(
+        "spares",
+        "good",
+        "has no second one: add one to --beacon-node-endpoints",
+    );
     report.says("cluster files", "good", "operator 0").says("slashing ledger", "good", "first start");
     report.says("operator 1", "good", "round trip").says("operator 2", "poor", "--p2p-peers").says(
         "operator 3",

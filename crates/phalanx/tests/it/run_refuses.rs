@@ -11,6 +11,7 @@ use crate::beacon_node::{self, GENESIS_VALIDATORS_ROOT, HOODI};
 use crate::program::{
     Said, finish, foreign_directory, json as read_json, keys, node_directory, phalanx, run_in, slashing,
 };
+use crate::run_ends::free_address;
 
 fn run_here(directory: &Path, more: &[&str]) -> Said {
     run_with(directory, &beacon_node::nowhere(), more)
@@ -304,4 +305,18 @@ fn a_node_that_has_left_its_cluster() {
     fs::write(place.path().join(store::names::LEFT), lock["lock_hash"].as_str().expect("a hash"))
         .expect("a file");
     run_here(place.path(), &[]).wrong(&["has left the cluster"]);
+    for name in ["status", "check"] {
+        let mut command = phalanx();
+        command.current_dir(place.path()).args([
+            name,
+            "--data-dir=.",
+            "--monitoring-address",
+            &free_address(),
+        ]);
+        command.env("PHALANX_BEACON_NODE_ENDPOINTS", beacon_node::start(HOODI));
+        let said = finish(&mut command);
+        let text = format!("{}{}", said.stdout, said.stderr);
+        assert!(text.contains("has left the cluster") && !text.contains("keystore"), "{name}: {text}");
+        assert_eq!(said.code, Some(1), "{name}: {text}");
+    }
 }

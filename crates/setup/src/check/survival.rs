@@ -25,7 +25,7 @@ pub(super) fn check(config: &Config, definition: &Definition) -> Finding {
         + config.fallback_beacon_node_endpoints.len()
         + config.spare_beacon_node_endpoints.len();
     let own = match beacon_nodes {
-        0 | 1 => "This node has no second one: name one in --fallback-beacon-node-endpoints".to_owned(),
+        0 | 1 => "This node has no second one: add one to --beacon-node-endpoints".to_owned(),
         _ => format!("This node has {beacon_nodes}"),
     };
     Finding::good("spares", format!("{}. {own}", survival(definition)))

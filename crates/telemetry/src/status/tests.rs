@@ -183,6 +183,51 @@ fn the_only_signer_is_named_when_it_signs_nothing() {
     assert!(text.starts_with(&expected), "{text}");
 }
 
+fn validator(number: u8, stage: Stage) -> ValidatorSummary {
+    ValidatorSummary {
+        key: GroupKey(eth::PublicKeyBytes([number; 48])),
+        index: None,
+        stage,
+        next: None,
+        balance: 0,
+        queued: 0,
+        withdrawal_address: None,
+        credentials: crate::validator_status::CredentialKind::Execution,
+        consolidates_into: None,
+        fee_recipient: eth::Address([0; 20]),
+    }
+}
+
+#[test]
+fn a_missing_key_share_counts_at_once_if_no_validator_client_can_have_it() {
+    for (has_validator_api, starting_signers, stage, expected) in [
+        (false, 0, Stage::Active, Readiness::KeysMissing),
+        (false, 0, Stage::Exiting, Readiness::KeysMissing),
+        (true, 0, Stage::Active, Readiness::Ready),
+        (false, 1, Stage::Active, Readiness::Ready),
+        (false, 0, Stage::Queued, Readiness::Ready),
+        (false, 0, Stage::Exited, Readiness::Ready),
+    ] {
+        let (with_share, without_share) = (validator(1, Stage::Active), validator(2, stage));
+        let lacking_key = without_share.key;
+        let status = Status::new(0, Time(0));
+        status.set_signers(keystores_of(with_share.key));
+        status.set_validators(Arc::new(vec![with_share, without_share]));
+        status.update(|state| {
+            state.has_validator_api = has_validator_api;
+            state.starting_signers = starting_signers;
+        });
+        assert_eq!(
+            status.readiness(Time(0), &spec()),
+            expected,
+            "{has_validator_api} {starting_signers} {stage:?}"
+        );
+        let text = status.explain(expected, Time(0), &spec());
+        let names_the_validator = text.contains(&format!("should sign for {lacking_key}."));
+        assert_eq!(names_the_validator, expected == Readiness::KeysMissing, "{text}");
+    }
+}
+
 #[test]
 fn the_operator_reads_what_is_waited_for_and_until_when() {
     let check = StartCheck {

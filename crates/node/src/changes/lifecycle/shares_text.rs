@@ -99,6 +99,10 @@ impl Surroundings<'_> {
 
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
+        // The command refuses to override the proof of a change, unless this operator has abandoned that very change.
+        let give_up_again = format!(
+            "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
+        );
         match remedy {
             Remedy::SettleCeremony => format!(
                 "Ask every operator of the ceremony to bring its node back. If another operator has the new lock, copy it to \
@@ -114,12 +118,11 @@ impl Surroundings<'_> {
             ),
             Remedy::Restore if self.opens_parcels => format!(
                 "Unless this node gets the new shares from a peer within minutes, {RESTORE} with a newer backup. \
-                 {BE_REPLACED} If all operators have given that change up, run {GIVE_UP} instead."
+                 {BE_REPLACED} {give_up_again}"
             ),
             Remedy::Restore => format!(
                 "Stop this node, move its directory away, and run `phalanx restore` with your latest backup: the node then fetches its new \
-                 shares. {BE_REPLACED} If you were removed, stop the node for good. If all operators have given that change up, run \
-                 {GIVE_UP} instead."
+                 shares. {BE_REPLACED} If you were removed, stop the node for good. {give_up_again}"
             ),
             Remedy::AskPeers => format!(
                 "Ask there whether the cluster was changed. If it was, this node is outdated: run the node of the new lock instead, or \

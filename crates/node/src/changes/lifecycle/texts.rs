@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::lifecycle::{Action, Findings, KeyAction, Lack, PeerLock, RestoredShares, Retention, Waiting};
+use change::lifecycle::{
+    Action, Findings, KeyAction, Lack, PeerLock, RestoredShares, Retention, SharesState, Waiting,
+};
 use cluster::{OperatorName, utc_time};
 use eth::Epoch;
 use qbft::PeerIndex;
@@ -71,7 +73,7 @@ impl Texts {
         self.show_exit_failure(jobs);
         self.show_backups(reading, jobs);
         self.show_former_shares(&findings, reading, jobs);
-        self.show_recovery(reading, jobs);
+        self.show_recovery(&findings, reading, jobs);
         self.show_brake_failure(reading, jobs);
     }
 
@@ -259,7 +261,7 @@ impl Texts {
     }
 
     /// Shows how far a restored node has caught up, and whether the peers store this node's latest parcel.
-    fn show_recovery(&self, reading: &Reading, jobs: &Jobs) {
+    fn show_recovery(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
         let recovery = &self.recovery;
         let disk = &reading.disk;
         let latest = disk.next.as_ref().map_or(&recovery.locks.present, |next| &next.lock);
@@ -268,6 +270,8 @@ impl Texts {
             Some((_, why)) => Some(format!(
                 "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
             )),
+            // The cluster has replaced these key shares, so it no longer matters which peers store their encrypted backup.
+            None if matches!(findings.shares, SharesState::Behind(_)) => None,
             None => recovery.parcels.text(&latest.summary, &disk.parcels),
         };
         let text = match (reading.recovery.clone(), parcel_text) {
@@ -296,6 +300,7 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
 fn waiting_text(context: &Context, waiting: Waiting) -> String {
     let time = |slot| utc_time(unix_time(&context.spec, slot));
     let after = |last: Epoch| Epoch(last.0.saturating_add(1));
+    let current_epoch = context.spec.epoch_of(context.spec.slot_at_ns(context.clock.now().0));
     match waiting {
         Waiting::Handover(last) => format!(
             "the new key shares begin at {}, with epoch {}. The node switches to them by itself{}",
@@ -316,6 +321,11 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             } else {
                 format!("this node restarts at {} to take part in the ceremony", time(slot))
             }
+        }
+        Waiting::Leaving(last) if current_epoch > last => {
+            format!(
+                "this operator has left the cluster with the end of epoch {last}, so the node puts its key shares away and stops"
+            )
         }
         Waiting::Leaving(last) => format!(
             "this operator leaves the cluster. Keep the node running until {}, the end of epoch {last}: it then puts its key shares \
