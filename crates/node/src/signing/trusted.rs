@@ -55,26 +55,31 @@ impl OwnShares {
         false
     }
 
-    /// Signs the messages whose key shares the keeper holds. The keeper leaves out every block or attestation that its ledger lacks.
+    /// Signs the messages if the keeper holds the key shares for all of them. The keeper leaves out every block or attestation that its
+    /// ledger lacks.
+    ///
+    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then asks all signers in parallel, and stops
+    /// waiting for a dead remote signer soon after the others have answered.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],
     ) -> BTreeMap<GroupKey, SignatureBytes> {
-        let own: Vec<_> = {
-            let held = self.held.lock();
-            messages.iter().filter(|(key, _)| held.contains(key)).cloned().collect()
-        };
-        if own.is_empty() {
+        let keys: Vec<GroupKey> = messages.iter().map(|(key, _)| *key).collect();
+        if !self.holds_all(&keys) {
             return BTreeMap::new();
         }
-        let keys: Vec<GroupKey> = own.iter().map(|(key, _)| *key).collect();
         let mut signatures = BTreeMap::new();
-        for (key, result) in keys.into_iter().zip(self.custody.sign(own).await) {
+        for (key, result) in keys.into_iter().zip(self.custody.sign(messages.to_vec()).await) {
             if let Ok(made) = result {
                 signatures.insert(key, self.keys.take_own(made, self.share));
             }
         }
         signatures
+    }
+
+    fn holds_all(&self, keys: &[GroupKey]) -> bool {
+        let held = self.held.lock();
+        keys.iter().all(|key| held.contains(key))
     }
 
     async fn update(&self, known: Option<Decryption>) -> Result<Decryption, Failure> {
