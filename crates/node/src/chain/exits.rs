@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 
 use super::ChainClient;
 
-/// The pause before an exit goes to a busy beacon node once more. The next try after that is an epoch away.
+/// The shortest pause before an exit goes to a busy beacon node once more. The next try after that is an epoch away.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;
@@ -57,8 +57,11 @@ impl ChainClient {
             return false;
         }
         let mut error = self.config.client.submit_exit(exit).await.err();
-        if error.as_ref().is_some_and(is_busy) {
-            tokio::time::sleep(BUSY_PAUSE).await;
+        if let Some(busy) = &error
+            && is_busy(busy)
+        {
+            let slot_duration = Duration::from_millis(self.config.spec.slot_duration_ms);
+            tokio::time::sleep(busy.pause(BUSY_PAUSE, slot_duration)).await;
             if !self.is_wanted(key, exit).await {
                 return false;
             }
