@@ -19,10 +19,10 @@ declare -A inputs=(
   [specification]="$program testing/tools e2e/clients .ci/specification"
   [routers]="$program e2e/network"
   [crash-sweep]="$program testing/tools"
-  [packages]="$package e2e/packages"
+  [packages]="$package e2e/packages .github/workflows"
   [reproducible]=$package
   [arm64]=$package
-  [engines]="$package e2e/packages e2e/lib"
+  [engines]="$package e2e/packages e2e/lib .dockerignore"
   [installs]="$package e2e/network e2e/lib"
   [upgrade]="$program e2e/network e2e/lib"
   [manual]='docs book.toml .ci/manual'
@@ -48,12 +48,24 @@ through_the_fork() {
     --builder --signer own --validators 16 --fork gloas@2 --slots 26 --slot-ms 12000
 }
 
+# Packages and clones are made of the commit, so a step would pass without having tested an uncommitted change.
+require_commit() {
+  local paths
+  read -ra paths <<<"$package"
+  if [ -n "$(git status --porcelain -- "${paths[@]}")" ]; then
+    echo "this step tests the packages of a commit: commit your changes first" >&2
+    return 1
+  fi
+}
+
 # Makes the program and its packages, unless those of this commit are there.
 packages() {
+  require_commit
   [ "$(cat target/packages/commit 2>/dev/null)" = "$(git rev-parse HEAD)" ] || make_packages
   note_program target/packages/unpacked/usr/bin/phalanx
 }
 make_packages() {
+  require_commit
   cargo xtask dist
   (cd target/packages && sha256sum --check SHA256SUMS)
   dpkg-deb --extract target/packages/phalanx_*.deb target/packages/unpacked
