@@ -29,7 +29,7 @@ declare -A inputs=(
   [mutants]="$program xtask .ci/mutants"
 )
 
-# The latest release, 0.4.0.
+# The previous release, 0.4.0.
 released_commit=0d8c6f81
 
 # A step calls this with the program that it tests, for the table.
