@@ -91,10 +91,10 @@ impl Board {
         entries
     }
 
-    /// Returns all operators' reports that they have the new lock, sorted so that the suggestion with the most reports comes last.
+    /// Returns every report by which an operator says that it has the new lock. The reports about the best supported change come last.
     ///
-    /// The order matters if a faulty operator has reported several changes. [`Ends`] keeps only the last of that operator's reports, which
-    /// is then the report about the best supported change.
+    /// A faulty operator may have reported several changes. [`Ends`] keeps only that operator's last report, so the order decides which
+    /// counts.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -123,14 +123,14 @@ impl Board {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
-        // An approval needs both the signed statement and the operator's consent on this machine. The statement alone may have come
-        // back from a peer.
+        // An approval counts only with the operator's consent on this machine, because the node does not act without that consent. A
+        // restored node can get its signed approval back from a peer, but not the consent.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
         accepts_answers && is_asked && !has_answered
     }
 
-    /// Verifies a statement from a peer or from the disk, and adds it to the board. Returns whether the statement is new.
+    /// Adds a statement from a peer or from the disk to the board, after verifying it. Returns whether the statement is new.
     ///
     /// # Errors
     /// The statement is invalid, exceeds a limit, or is about a suggestion that this node does not have.
@@ -207,13 +207,13 @@ impl Board {
             if proposed.changes_lock() {
                 return true;
             }
-            // A ceremony that runs or has finished also holds back changes that need no ceremony. A failed ceremony does not, because it
-            // may be stuck for long, and operators must still be able to change their fees.
+            // A running or finished ceremony also holds back changes that need no ceremony. A failed ceremony can stay set for a long time.
+            // Operators must be able to change their fees meanwhile, so a failed ceremony does not hold these changes back.
             return matches!(state, State::Agreed | State::Done);
         }
         match state {
-            // The commitment ends once this node has released its signatures, because the node has then done its part. Otherwise another
-            // operator could block all further changes by never signing.
+            // An approval commits the operator only until this node has sent its partial signatures. The change may then still lack the
+            // signatures of others. If the commitment lasted, an operator who never signs could block all further changes.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -233,12 +233,12 @@ impl Board {
         self.sign_and_add(Body::Approval(id), now)
     }
 
-    /// Notes that this node's operator has approved the suggestion on this machine, as the local disk shows.
+    /// Notes the operator's *consent*: the local disk shows that the operator has approved the suggestion on this machine.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
 
-    /// Notes that the local disk no longer has the operator's approval of the suggestion.
+    /// Undoes [`Board::note_consent`]. Call this when the operator's consent file is deleted, because the suggestion is closed.
     pub fn drop_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
@@ -314,12 +314,13 @@ impl Board {
 
     /// Tells the board which changes the cluster has [abandoned](Ends::void).
     ///
-    /// Call this before loading the stored statements. The board looks a suggestion up in this set only when the suggestion is added.
+    /// Call this before loading the stored statements. A suggestion that is already on the board is not marked as abandoned.
     pub fn set_void(&mut self, ends: &Ends) {
         self.void = ends.void_changes().clone();
     }
 
-    /// Returns the actions that are due at this node.
+    /// Returns what this node has to do now for the suggestions: begin or abort a ceremony, send or combine partial signatures, or leave
+    /// the cluster.
     pub fn actions(&self, now: u64) -> Vec<Action> {
         let mut actions = Vec::new();
         let has_new_lock = self
@@ -331,8 +332,8 @@ impl Board {
         for entry in self.entries() {
             let id = entry.id;
             if entry.content().changes_lock() {
-                let is_supported = matches!(entry.state(now), State::Agreed | State::Done);
-                if self.ceremony == Some(id) && !is_supported {
+                let is_agreed_or_done = matches!(entry.state(now), State::Agreed | State::Done);
+                if self.ceremony == Some(id) && !is_agreed_or_done {
                     actions.push(Action::CallOff(id));
                 } else if may_begin_ceremony && self.may_act(entry, now) {
                     may_begin_ceremony = false;
@@ -357,7 +358,7 @@ impl Board {
 
     /// Whether this node has to send its partial signatures for a change that needs no ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // The node of the author of exit files releases nothing. The author's command does that, after writing the files.
+        // If this operator has suggested exit files, its command sends the signatures after writing the files. The node must not send them.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -370,9 +371,8 @@ impl Board {
     /// that have made new key shares.
     pub fn sweep(&mut self, now: u64) -> Vec<Id> {
         let is_over = |id: &Id, entry: &mut Entry| {
-            is_past_retention(&entry.suggestion, now)
-                && self.ceremony != Some(*id)
-                && entry.last_epoch().is_none()
+            let has_made_new_shares = entry.last_epoch().is_some();
+            is_past_retention(&entry.suggestion, now) && self.ceremony != Some(*id) && !has_made_new_shares
         };
         self.entries.extract_if(.., is_over).map(|(id, _)| id).collect()
     }

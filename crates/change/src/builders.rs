@@ -38,7 +38,7 @@ impl BuilderReport {
 /// The latest report of each peer.
 #[derive(Debug, Default)]
 pub struct PeerReports {
-    /// `None` for a peer whose release knows no list of builders.
+    /// Each peer's builders. The value is `None` if the peer's release is too old to support lists of builders.
     reports: BTreeMap<PeerIndex, Option<BuilderReport>>,
 }
 
@@ -59,8 +59,9 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// Returns the peers whose builders differ from this node's, given this node's report `own`. Both the cluster's list and the hash of
-    /// the data that a node signs for its builders are compared.
+    /// Returns the peers whose builders differ from those in this node's report `own`.
+    ///
+    /// A peer differs if it has another list for the cluster, or if it signs other data in its requests to the builders.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,

@@ -1,4 +1,7 @@
-//! What a suggestion changes. The content has no free text, so an author cannot use it to fake parts of the approval screen.
+//! The changes of a cluster that an operator can suggest to the other operators.
+//!
+//! Each operator sees a suggested change on screen before approving it. A change has no free text, so its author cannot fake parts of that
+//! screen.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +30,7 @@ pub enum Content {
     },
     /// Exits of validators.
     Exit {
-        /// The epoch that all operators sign.
+        /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
         /// The validators.
         validators: Vec<Exiting>,
@@ -35,7 +38,7 @@ pub enum Content {
     /// Exits that are signed but not published. The signatures are encrypted for the author. The author combines them, and keeps the
     /// complete exits as files.
     ExitFiles {
-        /// The epoch that all operators sign.
+        /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
         /// The validators.
         validators: Vec<Exiting>,
@@ -44,7 +47,7 @@ pub enum Content {
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// No key share signs the list, so each operator releases an empty list of signatures.
+    /// No key share signs this change. Each operator still sends the usual statement with its signatures, but that statement is empty.
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
@@ -92,7 +95,7 @@ pub struct Exiting {
     pub index: ValidatorIndex,
 }
 
-/// New validators with the same addresses.
+/// A group of new validators that share one fee recipient and one withdrawal address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewValidators {
@@ -197,9 +200,10 @@ impl Content {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
 
-    /// Whether an operator may release a list of `count` signatures for this change. The list has one signature per validator.
+    /// Whether an operator's list of partial signatures for this change may have `count` entries. Normally each validator has one entry.
     ///
-    /// For exit files the list may be longer. It then holds encrypted bytes, and the encryption adds a header and authentication tags.
+    /// For exit files, the signatures are encrypted, and the ciphertext is cut into entries of a signature's size. The encryption adds a
+    /// header and authentication tags, so that list may be longer.
     pub(crate) fn allows_signature_count(&self, count: usize) -> bool {
         const HEADER_ENTRIES: usize = 32;
         const VALIDATORS_PER_EXTRA_ENTRY: usize = 64;
@@ -294,14 +298,14 @@ impl Content {
         }
         match self {
             Content::Builders(list) => check_builders(list, created)?,
-            _ => self.check_signed(lock, created)?,
+            _ => self.check_fees_or_exits(lock, created)?,
         }
         let operators = (0..=u8::MAX).map(PeerIndex).take(lock.definition.operators.len()).collect();
         Ok(Needed { operators, count: lock.definition.threshold as usize })
     }
 
-    /// Checks a change of fees or an exit, which the validators' key shares sign.
-    fn check_signed(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
+    /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed.
+    fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
         let signers = self.signers();
         if signers.is_empty() || signers.len() > VALIDATORS {
             return Err(impossible(format!("a suggestion concerns 1 to {VALIDATORS} validators")));
@@ -312,8 +316,8 @@ impl Content {
         let is_valid_key = |key: &str| {
             key.len() <= RECIPIENT_CHARACTERS && key.bytes().all(|byte| byte.is_ascii_alphanumeric())
         };
-        if let Some(key) = self.recipient()
-            && !is_valid_key(key)
+        if let Some(encryption_key) = self.recipient()
+            && !is_valid_key(encryption_key)
         {
             return Err(impossible("its key for the signatures is not valid"));
         }
@@ -373,7 +377,7 @@ impl Content {
 
 /// Checks a list of builders that was suggested at `created`, in Unix seconds.
 fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
-    // Only the placeholder for a missing list has no timestamp.
+    // An agreed list always has a timestamp. `is_agreed` tests only that the timestamp is not zero.
     let is_undated = !list.is_agreed();
     // The list with the latest timestamp wins, so a timestamp in the future would block later lists.
     let is_dated_ahead = list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S);
@@ -387,7 +391,7 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
 
 /// Checks a change of fees. Each group gives one fee recipient and one gas limit to its validators.
 fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
-    // The message calls a group without validators an unused value.
+    // The operator gives each group as one value. A group without validators is therefore an unused value.
     let has_unused_group = groups.iter().any(|group| group.validators.is_empty());
     if groups.len() > GROUPS || has_unused_group {
         return Err(impossible(format!(

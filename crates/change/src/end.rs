@@ -19,7 +19,8 @@ use crate::statement::{Body, Id, Statement};
 /// The most locks that a node asks about at once.
 const MAX_ASKED_LOCKS: usize = 32;
 
-/// Reports with a later epoch are ignored. No chain gets that far, and the ledger would refuse a much larger epoch.
+/// The highest last epoch that a report may name. No chain gets that far. Reports above the limit are ignored, because the last epoch goes
+/// into the slashing ledger, which refuses huge numbers.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The most reports that one message carries. All reports about a single lock always fit.
@@ -82,8 +83,8 @@ pub struct Ends {
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<Statement>,
-    /// The suggestions of those reported changes that removed operators. A report names its suggestion by hash, so a sender cannot
-    /// substitute another suggestion.
+    /// For each reported change that removes operators, the suggestion of that change. A report names its suggestion by hash, so a sender
+    /// cannot substitute another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Statement>,
 }
@@ -122,11 +123,12 @@ impl End {
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<Statement>,
-    /// The changes that the cluster has abandoned, for all locks. Only the present lock's entry has this field. Release 0.3.0 ignores the
-    /// field.
+    /// All changes that the cluster has abandoned, whichever lock they were for. Only the `StoredLock` of the present lock holds this list.
+    /// Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
-    /// The suggestions that removed operators from any lock. Only the present lock's entry has this field. Release 0.4.0 ignores the field.
+    /// All suggestions by which operators were removed, whichever lock they were for. Only the `StoredLock` of the present lock holds this
+    /// list. Release 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<Statement>,
 }
@@ -134,13 +136,13 @@ struct StoredLock {
 impl Reports {
     /// Returns the replacement of `lock` that enough operators report. If two are proven, returns the one that replaced the key shares.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes.
-        // Every ceremony of such a cluster has at least two operators that can report it.
+        // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
+        // reports are possible, because at least two of the three operators take part in every ceremony.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
-        // An `End` is ordered by its last epoch first, and `None` is lowest. So new key shares rank above added validators.
+        // Adding validators sets no last epoch, and an `End` without a last epoch sorts lowest. So `max` prefers new key shares.
         reported_ends().filter(is_proven).max()
     }
 
@@ -185,8 +187,9 @@ impl Ends {
         let abandoned_changes = stored.iter().flat_map(|entry| &entry.void).copied().collect();
         let mut ends =
             Ends { node: key.public_key(), key, locks, void: abandoned_changes, removals: BTreeMap::new() };
+        // The running lock goes to the front of the list of locks.
         ends.begin(present);
-        // Each report is verified and added alone, so that a damaged report does not discard the others.
+        // `take` verifies reports and adds them. It gets one report at a time, so that a damaged report does not discard the others.
         for report in stored.iter().flat_map(|entry| &entry.reports) {
             let _ = ends.take(std::slice::from_ref(report));
         }
@@ -202,8 +205,10 @@ impl Ends {
         self.locks.insert(0, (present, Reports::default()));
     }
 
-    /// Drops the reports of an abandoned change, and ignores any that arrive later. Otherwise a faulty operator could add the missing
-    /// report, and so prove a change that all others have given up.
+    /// Drops the reports of an abandoned change, and ignores any that arrive later.
+    ///
+    /// A proof needs f + 1 reports, and an abandoned change may lack only one of them. A faulty operator could otherwise add that report,
+    /// and so prove a change that all others have given up.
     pub fn void(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -220,7 +225,8 @@ impl Ends {
     pub fn to_json(&self) -> Vec<u8> {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();
-        // The first entry, which is the present lock's, takes the void changes and the removals. The other entries get empty lists.
+        // The abandoned changes and the suggestions that remove operators are stored once, with the first lock. `mem::take` moves them
+        // there, and leaves empty lists for the other locks.
         let stored = self.locks.iter().map(|(lock, held_reports)| StoredLock {
             lock: lock.clone(),
             reports: held_reports.statements().collect(),
@@ -235,13 +241,15 @@ impl Ends {
         &self.locks[0]
     }
 
-    /// Returns the proven change that replaced the present key shares. If there is none, returns the proven change that added validators to
-    /// the present lock, if any.
+    /// Returns the change that has provably replaced the present lock, if any. A change that made new key shares takes precedence over a
+    /// change that added validators.
     pub fn end(&self) -> Option<End> {
         let (present, present_reports) = self.present();
-        // Locks that differ only in added validators have the same key shares. The earliest last epoch of any such lock counts.
+        // Locks that differ only in added validators have the same key shares. So a proof about any such lock applies to the present
+        // shares.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
         let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
+        // An `End` is ordered by its last epoch, so `min` picks the earliest last epoch.
         let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
         replacement_of_shares.or_else(|| present_reports.proven_end(present))
     }
@@ -346,7 +354,8 @@ impl Ends {
         is_new
     }
 
-    /// Stores a suggestion that removes operators, if its change is proven. Returns whether the suggestion is new.
+    /// Stores a suggestion that removes operators, if the operators' reports prove that it was carried out. Returns whether the suggestion
+    /// is new.
     pub fn add_removal(&mut self, statement: &Statement) -> bool {
         let Body::Suggestion(suggestion) = &statement.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -356,7 +365,7 @@ impl Ends {
         if self.removals.contains_key(&id) {
             return false;
         }
-        // The change is proven if it has provably replaced one of this node's locks.
+        // Find the lock that this suggestion has replaced, according to enough reports.
         let replaced = self
             .locks
             .iter()
@@ -378,7 +387,9 @@ impl Ends {
     /// As [`Ends::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Refusal> {
         let mut is_new = self.take(&evidence.reports)?;
-        for suggestion in evidence.removals.iter().take(MAX_ASKED_LOCKS) {
+        // A sender needs at most one removal for each lock that was asked about.
+        let removals = evidence.removals.iter().take(MAX_ASKED_LOCKS);
+        for suggestion in removals {
             is_new |= self.add_removal(suggestion);
         }
         Ok(is_new)
@@ -394,7 +405,8 @@ impl Ends {
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
     ///
-    /// A peer names these locks in its response to this node. This node then sends the proofs, because the peer may be unable to dial it.
+    /// A peer that cannot dial this node cannot send its own request for proofs. So the peer names the locks in its response to a request
+    /// of this node, and this node then sends the proofs.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -428,10 +440,10 @@ impl Ends {
         unproven.map(|(lock, _)| lock.hash).take(MAX_ASKED_LOCKS).collect()
     }
 
-    /// Returns the locks about which this node asks its peers.
+    /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// These are the locks whose key shares are not proven to be replaced. The present lock is added if the node may have been removed
-    /// without knowing it.
+    /// These are the locks whose key shares are not proven to be replaced. The present lock can be included despite such a proof, because
+    /// the node may still have to learn whether the change has removed its operator.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -441,7 +453,8 @@ impl Ends {
         locks
     }
 
-    /// Whether a proven change has replaced the present lock, and this node cannot tell whether that change removed its operator.
+    /// Whether a proven change has replaced the present lock, and this node cannot tell whether the change has removed this node's
+    /// operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // A node that has reported the new key shares itself took part in the ceremony, and so knows the change.
@@ -451,7 +464,8 @@ impl Ends {
         if has_reported_new_shares {
             return false;
         }
-        // Only the suggestion names the removed operators. A peer that is faulty or runs release 0.4.0 sends the reports without it.
+        // Only the suggestion names the removed operators, and a peer that is faulty or runs release 0.4.0 sends the reports without it. So
+        // a missing suggestion can mean either that nobody was removed, or that the suggestion has not arrived.
         self.end().is_some_and(|end| !self.removals.contains_key(&end.id))
     }
 

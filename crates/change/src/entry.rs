@@ -107,13 +107,14 @@ impl Entry {
         let is_blocked_by = |dropouts: BTreeSet<PeerIndex>| {
             self.needed.operators.difference(&dropouts).count() < self.needed.count
         };
+        // The cluster has abandoned the change.
         if self.is_void {
             return State::Failed;
         }
-        // The author of exit files releases its own signatures last, after writing the files. The author's release therefore shows that the
-        // change is done.
-        let has_collected_files =
-            self.content().recipient().is_some() && self.has(Kind::Signatures, self.author);
+        // For exit files, the author sends its own signatures last, after writing the files. So these signatures show that the change is
+        // done.
+        let makes_exit_files = self.content().recipient().is_some();
+        let has_collected_files = makes_exit_files && self.has(Kind::Signatures, self.author);
         // A change that was carried out stays done, even if an operator declines it later.
         if self.is_finished || self.confirmed_change().is_some() || has_collected_files {
             return State::Done;
@@ -124,6 +125,7 @@ impl Entry {
         if is_blocked_by(self.said(Kind::Decline)) {
             return State::Declined;
         }
+        // `against` has the operators who declined, and also those whose node has failed to carry out the change.
         if is_blocked_by(self.against()) {
             return State::Failed;
         }

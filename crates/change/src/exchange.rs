@@ -19,8 +19,8 @@ use crate::statement::{Id, Kind, Statement};
 pub struct Question {
     lock: Root,
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands suggestions of exit files. Release 0.3.0 and earlier drop them, and would otherwise be sent them
-    /// again in every answer.
+    /// Whether the asking node understands suggestions to sign exits and keep them as files. Release 0.3.0 and earlier drop such
+    /// suggestions. Without this flag, every answer would send them again.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.
@@ -108,7 +108,7 @@ impl Question {
         }
     }
 
-    /// Returns the authors of whom the asking node has so many suggestions that it accepts no further one.
+    /// Returns the authors from whom the asking node accepts no more suggestions. That node keeps at most `PER_AUTHOR` for each author.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let authors = self
             .has

@@ -18,16 +18,16 @@ pub enum Holder {
     Operator(NodePublicKey),
     /// `phalanx exit sign` has written partial exits into files.
     File,
-    /// The cluster's other nodes. This node has sent them its partial signatures of exits.
+    /// The cluster's other nodes, which hold the partial signatures of exits that this node has sent them.
     Cluster,
 }
 
-/// The validators whose exits each holder has.
+/// Records who holds signatures of exits, and for which validators.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One holder in the stored form.
+/// One stored entry of an [`ExitRecord`]: a party that holds signatures of exits, and the validators of these exits.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -112,6 +112,8 @@ impl ExitRecord {
 
 impl Holder {
     /// Returns who has received signatures of exits through this suggestion. Returns `None` if the operator `me` has nothing to record yet.
+    ///
+    /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);
@@ -126,8 +128,8 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author can add its own signatures without telling anyone. So the files may exist once only the author's signatures are
-        // missing. Every operator records that, even an operator who has not signed.
+        // The author can add its own signatures without telling anyone. So the author may have complete exits as soon as the other signers
+        // are one short of the threshold. Every operator records that, even an operator who has not signed.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;

@@ -1,21 +1,27 @@
-//! Keeps a node from publishing an exit that its operator has dropped. Peers send their partial signatures again after each restart or
-//! restore, so a dropped exit would otherwise become complete again.
+//! Keeps a node from publishing an exit that its operator has dropped, which means cancelled.
+//!
+//! When this node is restarted or restored, its peers send their partial signatures again. A threshold of these signatures would complete
+//! the exit even without this node's share.
 
 use cluster::GroupKey;
 use eth::Epoch;
 
-/// A note that the operator has dropped a validator's exit for one epoch, or for every epoch (`None`). The note survives changes of the key
-/// shares, and is part of backups.
+/// Records that the operator has cancelled ("dropped") a validator's exit. The second field is the epoch in the exit message. `None` covers
+/// all exits of the validator.
+///
+/// This note survives changes of the key shares, and is part of backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two records that can forbid this exit: that the operator dropped the exit for this epoch, and that the operator dropped the
-/// validator's exits for every epoch. Signing or approving the exit again deletes both records.
+/// Returns the two notes that would forbid this exit, whether or not they are stored. `epoch` is the epoch in the exit message.
+///
+/// The first note covers only this exit, and the second covers all exits of the validator. Signing or approving the exit again deletes
+/// both.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }
 
-/// Whether the operator has dropped this exit. The node stores a [`Dropped`] note for each drop, and `has_note` looks such a note up.
+/// Whether the operator has cancelled ("dropped") this exit. `has_note` tells whether the node has stored a given [`Dropped`] note.
 pub fn is_dropped(key: GroupKey, epoch: Epoch, has_note: impl Fn(&Dropped) -> bool) -> bool {
     notes_against(key, epoch).iter().any(has_note)
 }

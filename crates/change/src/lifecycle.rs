@@ -44,20 +44,23 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The shares' last epoch according to the operators' reports, as the ledger was told at the previous step.
+    /// The last epoch of the present key shares, if the operators' reports prove one. The field holds the previous step's value, so that
+    /// the ledger is told only of a change.
     sent_proven_expiry: Option<Epoch>,
-    /// The shares' last epoch according to a recovered next lock, as the ledger was told at the previous step.
+    /// The last epoch of the present key shares, if a next lock from a backup names one. The field holds the previous step's value, so that
+    /// the ledger is told only of a change.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
-    /// When the node restarts to switch to a lock with more validators.
+    /// The scheduled restart that switches to a lock with more validators.
     turn: Option<Turn>,
-    /// When the node restarts to enter or leave its sandbox.
+    /// The scheduled restart that enters or leaves the sandbox.
     restart: Option<Turn>,
     /// The slot since which each peer's lock has differed from this node's. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
-    passed_brake: StoredBrake,
+    /// The state of the brake that was last sent to the engine.
+    brake_sent_to_engine: StoredBrake,
     /// Whether this lifecycle has told the engine to stop signing attestations and blocks.
     is_engine_stopped: bool,
     /// The set that was last sent to the engine with [`Action::PassDoubtedPeers`].
@@ -70,7 +73,7 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// Whether the node has asked its peers in this slot if they can sign.
+    /// Whether the question "Can you sign?" has gone to the peers for this turn.
     has_asked: bool,
 }
 
@@ -90,7 +93,7 @@ impl Lifecycle {
             restart: None,
             differing: BTreeMap::new(),
             replaced_since: None,
-            passed_brake: StoredBrake::default(),
+            brake_sent_to_engine: StoredBrake::default(),
             is_engine_stopped: false,
             doubted: BTreeSet::new(),
         }
@@ -157,22 +160,25 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // The engine is told even of a change that it caused itself. The engine's inputs are recorded for replay, and a recording that
-        // began after the slashing learns of the brake only from this input.
+        // The engine is told even of a change that it caused itself. The engine's inputs are recorded for replay, and a recording may begin
+        // after the slashing. Without this input, a replay of that recording would run with the brake released.
         if let Some(stored) = stored
-            && *stored != self.passed_brake
+            && *stored != self.brake_sent_to_engine
         {
-            self.passed_brake = stored.clone();
+            self.brake_sent_to_engine = stored.clone();
             step.actions.push(Action::PassBrake(stored.clone()));
         }
     }
 
     /// Classifies the lock that a peer runs, relative to this node's lock.
     fn classify_peer_lock(&self, operator: &Operator, facts: &Facts<'_>) -> PeerLock {
-        // After `phalanx edit`, an operator may run a second node with new key shares beside its old node. That second node is news
-        // only if the operator's old shares have a last epoch, and this node's shares have none.
-        let has_missed_change = operator.has_promised && facts.disk.promised.is_none();
-        let shares_of_second_node = if has_missed_change { operator.second_shares } else { None };
+        // After `phalanx edit`, an operator may run a second node with new key shares beside its old node. The second node counts only if
+        // this node has missed that change. The sign is that the peer's ledger has a last epoch for the old shares, and the local ledger
+        // has none.
+        let has_peer_last_epoch = operator.has_promised;
+        let has_own_last_epoch = facts.disk.promised.is_some();
+        let have_we_missed_change = has_peer_last_epoch && !has_own_last_epoch;
+        let shares_of_second_node = if have_we_missed_change { operator.second_shares } else { None };
         if let Some(announced) = operator.other_shares.or(shares_of_second_node) {
             if facts.ends.are_former_shares(announced) {
                 return PeerLock::FormerShares;
@@ -191,21 +197,26 @@ impl Lifecycle {
 
     /// Finds out which lock each peer runs, and reports a peer whose lock has differed for longer than a switch takes.
     fn compare_locks(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let now = self.spec.slot_at_ns(facts.now.0);
+        let current_slot = self.spec.slot_at_ns(facts.now.0);
         let me = self.me;
         for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != me) {
             let peer_lock = self.classify_peer_lock(operator, facts);
             match peer_lock {
                 PeerLock::Unknown => {}
-                PeerLock::Same => _ = self.differing.remove(&peer),
+                PeerLock::Same => {
+                    self.differing.remove(&peer);
+                }
                 PeerLock::Other | PeerLock::FormerShares | PeerLock::OtherShares => {
-                    self.differing.entry(peer).or_insert(now);
+                    self.differing.entry(peer).or_insert(current_slot);
                 }
             }
             let next_hash = facts.disk.next.as_ref().map(|next| next.lock.summary.hash);
             let comparison = Comparison {
                 lock: peer_lock,
-                differing_slots: self.differing.get(&peer).map_or(0, |since| now.0.saturating_sub(since.0)),
+                differing_slots: self
+                    .differing
+                    .get(&peer)
+                    .map_or(0, |since| current_slot.0.saturating_sub(since.0)),
                 is_our_next_lock: next_hash.is_some() && operator.lock == next_hash,
                 peer_will_switch_to_ours: operator.next_lock.map(|hash| hash == self.present.summary.hash),
             };
@@ -228,8 +239,8 @@ impl Lifecycle {
             ends: facts.ends,
             peers: &step.findings.locks,
         });
-        // The proof of the shares' last epoch ends the state `Contradicted`, but the ledger stores that epoch a little later. A stopped
-        // engine stays stopped until then, so that expired shares cannot sign in between.
+        // Once the shares' last epoch is proven, the state is no longer `Contradicted`. But the ledger stores that epoch a little later. A
+        // stopped engine waits for the ledger, so that expired shares cannot sign in between.
         let has_ledger_stored_last_epoch = facts.disk.promised.is_some();
         let awaits_ledger = facts.ends.last_epoch().is_some() && !has_ledger_stored_last_epoch;
         let must_stop = step.findings.shares.stops_signing() || (self.is_engine_stopped && awaits_ledger);
@@ -240,17 +251,21 @@ impl Lifecycle {
         }
     }
 
-    /// Tells the engine of a restored node which peers' attestations are no evidence that the restored key shares are valid.
+    /// After a restore, sends the engine the set of doubted peers. A doubted peer's attestations do not show that the restored key shares
+    /// are still valid.
     ///
-    /// A restored node signs once it sees its peers attest with the same shares. But a ceremony after the backup may have given these
-    /// shares a last epoch, which the restored ledger lacks. Peers that know this epoch still attest until it is over.
+    /// A restored node signs once it sees its peers attest with the same shares. But a ceremony after the backup may have set a last epoch
+    /// for these shares, which the restored ledger lacks. A peer that knows this epoch still attests until the epoch is over. So every peer
+    /// that may know a last epoch is doubted.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
-        if self.is_restored && facts.disk.promised.is_none() {
+        let has_own_last_epoch = facts.disk.promised.is_some();
+        if self.is_restored && !has_own_last_epoch {
             let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
             let may_know_last_epoch = |operator: &Operator| {
                 let has_not_reported = operator.lock.is_none();
-                operator.has_promised || has_not_reported
+                let has_stored_last_epoch = operator.has_promised;
+                has_stored_last_epoch || has_not_reported
             };
             doubted
                 .extend(peers.filter(|(_, operator)| may_know_last_epoch(operator)).map(|(peer, _)| *peer));
@@ -266,9 +281,13 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // The ledgers of these operators have stored a last epoch for their key shares.
-        let expiring = facts.operators.iter().filter(|(_, operator)| operator.has_promised);
-        let peers_with_last_epoch = expiring.map(|(peer, _)| *peer).collect();
+        // `has_promised` means that the operator's ledger has stored a last epoch for the key shares.
+        let peers_with_last_epoch = facts
+            .operators
+            .iter()
+            .filter(|(_, operator)| operator.has_promised)
+            .map(|(peer, _)| *peer)
+            .collect();
         let verdict = RestoredShares::judge(
             &step.findings.locks,
             &peers_with_last_epoch,
@@ -279,11 +298,11 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Reports the key shares as replaced once peers have contradicted them for `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Reports the key shares as replaced once more than f peers have announced other shares for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let is_replaced = step.findings.shares.stops_signing()
+        let do_peers_announce_other_shares = step.findings.shares.stops_signing()
             || matches!(step.findings.restored, Some(RestoredShares::Replaced(_)));
-        if !is_replaced {
+        if !do_peers_announce_other_shares {
             self.replaced_since = None;
             return;
         }
@@ -291,9 +310,10 @@ impl Lifecycle {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
-    /// Deletes outdated parcels, and requests a new parcel for each lock whose parcel is missing or has outdated recovery keys.
+    /// Maintains the parcels, which are encrypted backups of key shares. Deletes outdated parcels. Requests a new parcel for each lock
+    /// whose parcel is missing or has outdated recovery keys.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        // Without the next lock, the peers' parcels for that lock would look outdated and be deleted.
+        // While the next lock is unreadable, the peers' parcels for that lock would look outdated and be deleted.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
@@ -314,6 +334,7 @@ impl Lifecycle {
         for hash in locks_to_seal.map(|own| own.summary.hash) {
             let sealed =
                 parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == hash);
+            // An earlier parcel may be readable with discarded backups. It then has to be overwritten, even if no backup needs a parcel.
             let has_earlier_parcel = sealed.is_some() || *has_parcel_at_peer;
             let recipients = recovery_keys.recipients(hash, has_earlier_parcel);
             if recipients.is_empty() {
@@ -346,8 +367,8 @@ impl Lifecycle {
     /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
     fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
         let former_last_epochs = &facts.disk.former;
-        // If the age of any former shares is unknown, nothing is deleted.
-        if former_last_epochs.contains(&None) {
+        // Former shares are kept for a minimum time after their last epoch. So nothing is deleted while any last epoch is unknown.
+        if former_last_epochs.iter().any(Option::is_none) {
             return;
         }
         let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
@@ -360,7 +381,8 @@ impl Lifecycle {
             let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
             // A cluster without active validators has no attestations that could show the new shares at work.
             let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
-            (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
+            let cannot_do_duties = operator.is_unable;
+            (peer, Holder { lock, has_backup, is_unable: cannot_do_duties, has_attested })
         };
         let holders = facts.operators.iter().map(holder).collect();
         let retention = Retention::judge(&holders, latest_last_epoch, now);
@@ -377,10 +399,12 @@ impl Lifecycle {
         }
         let is_recovered = facts.disk.node_state.phase == Phase::RecoveredLock;
         let is_due = if let Some(last_epoch) = next.last_epoch {
+            // The next lock has new key shares, which take over after `last_epoch`.
             self.prepare_handover(next, last_epoch, facts, step);
-            self.wait_for_last_duties(last_epoch, facts, step)
+            self.poll_last_duties(last_epoch, facts, step)
         } else if is_recovered && facts.disk.is_ceremony_over {
-            // The lock only adds validators, and the peers switched to it long ago. So this node's restart cannot coincide with theirs.
+            // The lock only adds validators, and comes from a backup or a parcel. No peer needs this node for the ceremony any more. The
+            // peers switched long ago, so this node's restart cannot coincide with theirs.
             true
         } else {
             self.schedule_added_validators(next, facts, step)
@@ -408,10 +432,12 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the duties of the last slot of `last_epoch` are done. If they are not, schedules a step for that moment.
-    fn wait_for_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
+    /// Returns whether the duties of the last slot of `last_epoch` are done. If they are not, schedules a step for the time when they will
+    /// be.
+    fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
-        has_come_or_schedule(self.spec.quiet_moment_ns(last_slot), facts, step)
+        let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
+        poll_deadline(duties_done_ns, facts, step)
     }
 
     /// Schedules the switch to a lock that only adds validators. The switch is a restart, so the nodes take turns. Returns whether this
@@ -419,10 +445,11 @@ impl Lifecycle {
     fn schedule_added_validators(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) -> bool {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
-        let found_in = *self.next_lock_found_in.get_or_insert(epoch);
-        // The node delays its switch while peers still need it for the ceremony, but only for a limited time.
+        let lock_found_epoch = *self.next_lock_found_in.get_or_insert(epoch);
+        // The node delays its switch while peers still need it for the ceremony, but only for a limited time. A turn that is already
+        // scheduled stays scheduled.
         let may_schedule = facts.disk.is_ceremony_over
-            || switch::has_waited_for_ceremony(found_in, epoch)
+            || switch::has_waited_for_ceremony(lock_found_epoch, epoch)
             || self.turn.is_some();
         if !may_schedule {
             return false;
@@ -458,11 +485,12 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns true if the node may restart now, because the duties of the slot `turn.slot` are done. Until then, schedules the next step.
+    /// Returns whether the node may restart now. That is so once the duties of `turn.slot` are done. Before that, the call schedules the
+    /// next step.
     ///
     /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
     fn wait_for_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
-        if !has_come_or_schedule(self.spec.slot_start_ns(turn.slot), facts, step) {
+        if !poll_deadline(self.spec.slot_start_ns(turn.slot), facts, step) {
             return false;
         }
         // The peers are asked again whether they can sign, because their last reports may be too old to decide on a restart.
@@ -470,7 +498,7 @@ impl Lifecycle {
             turn.has_asked = true;
             step.actions.push(Action::AskPeers);
         }
-        let are_duties_done = has_come_or_schedule(self.spec.quiet_moment_ns(turn.slot), facts, step);
+        let are_duties_done = poll_deadline(self.spec.quiet_moment_ns(turn.slot), facts, step);
         if !are_duties_done {
             return false;
         }
@@ -492,7 +520,7 @@ impl Lifecycle {
     /// Makes a removed operator's node leave the cluster once the epoch `last` is over.
     fn leave_after(&self, last: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Leaving(last));
-        if has_come_or_schedule(self.spec.slot_start_ns(self.first_slot_after(last)), facts, step) {
+        if poll_deadline(self.spec.slot_start_ns(self.first_slot_after(last)), facts, step) {
             step.actions.push(Action::Keys(KeyAction::Leave));
         }
     }
@@ -518,11 +546,12 @@ fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     facts.disk.next.as_ref()?.last_epoch
 }
 
-/// Returns whether the moment has come. Sets the time of the next step to that moment if it lies ahead, and otherwise clears that time.
-fn has_come_or_schedule(moment_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
-    let moment = Time(moment_ns);
-    if moment > facts.now {
-        step.wake = Some(moment);
+/// Returns whether the deadline has come, and updates `step.wake`. A future deadline becomes the time of the next step. A deadline that has
+/// come clears `step.wake`.
+fn poll_deadline(deadline_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
+    let deadline = Time(deadline_ns);
+    if deadline > facts.now {
+        step.wake = Some(deadline);
         return false;
     }
     step.wake = None;

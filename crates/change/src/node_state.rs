@@ -19,7 +19,7 @@ pub struct Markers {
     pub are_keys_watched: bool,
     /// Whether the directory of the next lock names a suggestion, which means that a ceremony has begun.
     pub has_begun_change: bool,
-    /// Whether the directory of the next lock contains that lock.
+    /// Whether the ceremony has written the next lock. The lock's directory exists earlier, from the start of the ceremony.
     pub has_next_lock: bool,
     /// Whether the next lock has the marker `recovered`: it comes from a backup or a parcel.
     pub is_recovered: bool,
@@ -41,7 +41,7 @@ pub struct NodeState {
     unused: Option<(Root, Epoch)>,
 }
 
-/// Where a node's slashing ledger comes from. The origin tells which signatures the ledger may lack.
+/// How complete the signing history in a node's slashing ledger is. That depends on where the ledger comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
     /// The node has kept the ledger itself, so no signatures are known to be missing. The rollback check still runs, unless the operator
@@ -54,7 +54,7 @@ pub enum History {
     Restored,
 }
 
-/// The danger that the doppelganger check has to rule out. The node waits for the check before it signs.
+/// Why a node waits for the doppelganger check before it signs. Each variant is a danger that the check has to rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
     /// Another validator client may still sign with the whole keys from which the shares were split.
@@ -81,13 +81,13 @@ pub enum Phase {
 /// The decision whether a starting node runs the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
-    /// The operator skips the doppelganger check, which also ends an unfinished check for later starts.
+    /// The operator skips the doppelganger check. If a check is unfinished, later starts do not resume it either.
     Skipped,
     /// No check is needed, because only the cluster itself has signed with the keys.
     Needless,
-    /// A check has begun and not ended.
+    /// An earlier start has begun a doppelganger check, and this start continues it.
     GoesOn,
-    /// A check begins if this is the first start, and the keys were split.
+    /// A doppelganger check begins if this is the first start, and the shares were split from existing validator keys.
     IfKeysWereSplit,
 }
 
@@ -109,8 +109,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time since which a node that starts `now` may trust its ledger without a rollback check. Returns `None` if the first
-    /// slot of the shares is already over.
+    /// Decides whether a node that starts `now` may skip the rollback check. If so, returns the time since which the node counts as
+    /// running. Returns `None` if the first slot of the shares is already over.
     ///
     /// No process has run with these shares, so the node cannot have forgotten a signature or a consensus message. The caller must first
     /// record durably that the shares are in use. Otherwise a later start would make the same assumption.
@@ -134,8 +134,9 @@ impl NodeState {
             Markers { is_after_charon: true, .. } => History::AfterCharon,
             _ => History::Own,
         };
-        // The marker `keys-watched` shows that a doppelganger check is unfinished.
-        let wait = if !markers.are_keys_watched {
+        // The marker file `keys-watched` exists while the doppelganger check is still watching the chain.
+        let is_check_finished = !markers.are_keys_watched;
+        let wait = if is_check_finished {
             None
         } else if history == History::Restored {
             Some(Wait::RestoredShares)
@@ -158,7 +159,7 @@ impl NodeState {
         self.history == History::Restored
     }
 
-    /// Whether the node was restored, and has not yet made sure that its key shares have not expired.
+    /// Whether the node was restored, and is still checking that its key shares are valid.
     pub fn waits_after_restore(self) -> bool {
         self.wait == Some(Wait::RestoredShares)
     }
@@ -183,13 +184,15 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped. It must run if the ledger is known to lack signatures.
+    /// Whether the rollback check may be skipped. Only a ledger that the node has kept itself qualifies. A restored ledger, or a ledger
+    /// that follows Charon, is known to lack signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
 
-    /// Decides whether a starting node runs the doppelganger check. `epochs` is the configured length of the check. `has_new_shares` is
-    /// true at the first start with new key shares.
+    /// Decides whether a starting node runs the doppelganger check, which watches the chain for another signer.
+    ///
+    /// `epochs` is the configured length of the check. `has_new_shares` is true at the first start with new key shares.
     pub fn watch(self, epochs: u64, has_new_shares: bool) -> Watch {
         if epochs == 0 {
             return Watch::Skipped;

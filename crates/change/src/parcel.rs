@@ -1,7 +1,8 @@
-//! Parcels: encrypted backups of a node's new key shares. The peers store a parcel, and only the node's earlier backups can decrypt it
-//! (docs/protocol/recovery.md).
+//! Parcels: encrypted copies of a node's new key shares, which its peers store (docs/protocol/recovery.md). The secret key that decrypts a
+//! parcel is only in the node's earlier backups.
 //!
-//! The node signs the whole parcel. So a peer can withhold a parcel, but cannot forge it or change its epoch.
+//! A parcel also names the epoch after which its shares take over. The node signs the whole parcel. So a peer can withhold a parcel, but
+//! cannot forge it or change that epoch.
 
 use cluster::hash::hash_bytes;
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -52,14 +53,19 @@ impl Generation {
             // A lock that only adds validators is useless once its key shares have a last epoch.
             return self.validators > present.validators && last_epoch.is_none();
         }
-        // Key shares take over after their `last_old_epoch`. In both comparisons, `None` is earlier than every epoch.
+        // Key shares take over after their `last_old_epoch`. In both comparisons below, `None` is earlier than every epoch.
+        //
+        // The candidate's shares must begin later than the present shares began. This rules out older shares.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
+        // They must also begin only after the present shares end. Otherwise both sets of shares could sign in one epoch.
         let take_over_after_present_shares = self.last_old_epoch >= last_epoch;
         self.validators >= present.validators && are_shares_newer && take_over_after_present_shares
     }
 
-    /// Chooses the newest usable parcel among those that a peer offers to a restored node. `self` is the generation of the restored lock.
-    /// Returns `None` if the node needs no parcel.
+    /// Chooses the newest usable parcel among those that a peer offers to a restored node. Returns the generation of that parcel's lock,
+    /// which is the lock's place among the cluster's locks. Returns `None` if the node needs no parcel.
+    ///
+    /// `self` describes the restored lock. `ends` has the node's proofs that this lock was replaced, if there are any.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
@@ -117,9 +123,9 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are left out, because they already have the shares. Including them would be a risk, since a parcel opens
     /// without the keystores' passphrase.
     ///
-    /// There is one exception. If a parcel exists (`has_parcel`) and all backups are of `lock`, all keys are returned. The existing parcel
-    /// was encrypted for backups that the operator has since discarded. Whoever finds such a backup could open that parcel, so a new parcel
-    /// has to overwrite it.
+    /// There is one exception: all keys are returned if a parcel exists (`has_parcel`) and all known backups are of `lock`. The existing
+    /// parcel was made for backups of other locks. These are no longer listed, so the operator has discarded them. Whoever finds such a
+    /// backup could open that parcel, so a new parcel has to overwrite it.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let use_all_keys = has_parcel && self.0.iter().all(|key| key.lock == lock);
         self.0
@@ -147,7 +153,7 @@ pub struct Label {
     pub generation: Generation,
     /// The node whose key shares the parcel contains.
     pub node: NodePublicKey,
-    /// The size of the lock's file, which limits what a peer can make the node download.
+    /// The size of the lock's file. A node that fetches the lock from a peer downloads at most twice this many bytes.
     pub lock_bytes: usize,
     /// A hash of the recovery keys that can decrypt the parcel.
     pub recipients: Root,
@@ -156,8 +162,8 @@ pub struct Label {
 impl Label {
     /// Whether a node with the `present` and `next` locks keeps this parcel. `all` lists every parcel that the node stores.
     ///
-    /// A parcel of a former lock stays until its operator has sent a parcel of the present lock. If the new shares get lost before that,
-    /// the former shares may be the only way to recover the keys.
+    /// A parcel of a former lock stays while its sender is still an operator, and has sent no parcel of the present lock. If the new shares
+    /// get lost in that time, the former shares may be the only way to recover the keys.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         self.is_of(present)

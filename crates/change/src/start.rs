@@ -13,7 +13,7 @@ use crate::node_state::{NodeState, Phase, UnusedShares, Watch};
 /// What a start does before it reads the key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstAction {
-    /// The operator has left the cluster, so the node puts its key shares away and does not run.
+    /// The operator has left the cluster, so the node archives its key shares and does not run.
     Refuse,
     /// The node first switches to its next lock, and then runs.
     Switch,
@@ -30,7 +30,8 @@ pub struct PendingLock {
     pub is_ceremony_over: bool,
 }
 
-/// Decides how a start begins. `now` is the current epoch, or `None` while the chain's constants are not known.
+/// Decides whether a starting node refuses to run, first switches to its next lock, or runs with its present lock. `now` is the current
+/// epoch, or `None` while the chain's constants are not known.
 pub fn first_action(
     has_left: bool,
     phase: Phase,
@@ -44,19 +45,22 @@ pub fn first_action(
     let is_due = match next.last_epoch {
         // While the current epoch is unknown, the old shares do not count as expired.
         Some(last) => now.is_some_and(|epoch| epoch > last),
+        // The next lock only adds validators, so the present shares do not expire.
         None => next.is_ceremony_over,
     };
     // An interrupted switch leaves a mix of old and new files, so it must be finished before the node can run.
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// What a start does about key shares that no process has used.
+/// What a starting node does if no process has used its key shares yet. A marker file records that the shares are unused, and lets the node
+/// skip the rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// The node waits until its peers switch. The marker of the unused shares stays, in case the node is stopped meanwhile.
+    /// The node waits until its peers switch. The marker file stays, so the shares still count as unused if the node is restarted
+    /// meanwhile.
     WaitUntil(Time),
-    /// The node durably deletes the marker of the unused shares, and only then runs. Otherwise a later process would find the marker and
-    /// skip the rollback check, although this process has signed.
+    /// The node durably deletes the marker file, and only then runs. The marker waives the rollback check, so no later process may find it
+    /// once this process has signed.
     Begin {
         /// The time from which the node may trust its ledger, if any (see [`UnusedShares::trusted_since`]).
         trusted_since: Option<Time>,
@@ -74,7 +78,7 @@ impl FirstUse {
     }
 }
 
-/// What the operator's settings and [`FirstUse`] say about a start.
+/// The inputs from which [`Precautions::of`] chooses a starting node's checks: the operator's settings, and whether the key shares are new.
 #[derive(Clone, Copy, Debug)]
 pub struct Circumstances {
     /// Whether the operator has passed `--trust-ledger`.
@@ -83,8 +87,8 @@ pub struct Circumstances {
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether the new key shares are certain to have signed nothing. That holds if this is their first start, and their first slot is not
-    /// over.
+    /// Whether the new key shares have certainly signed nothing. That holds if the node starts with them for the first time, and their
+    /// first slot is not over.
     pub are_shares_unused: bool,
 }
 
@@ -102,10 +106,11 @@ pub struct Precautions {
 impl Precautions {
     /// Decides whether a start runs the rollback check and the doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
-        // A ledger cannot lack signatures of key shares that have never signed.
-        let has_reason_to_trust = circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
+        // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
+        let is_ledger_presumed_complete =
+            circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
         // A ledger that is known to lack signatures always gets the rollback check.
-        let skips_rollback_check = has_reason_to_trust && node_state.can_trust_ledger();
+        let skips_rollback_check = is_ledger_presumed_complete && node_state.can_trust_ledger();
         let doppelganger_check =
             node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
         Precautions {

@@ -29,9 +29,10 @@ pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
 
-/// Returns the most epochs that it takes until all running nodes have switched to a lock with more validators.
+/// Returns an upper bound on the epochs that all running nodes need to switch to a lock with more validators.
 pub fn max_switch_epochs(nodes: usize) -> u64 {
-    // A node first waits for the ceremony to end. It then gets a turn every `nodes` epochs, and may postpone some of these turns.
+    // A node first waits for the ceremony to end. It then gets a turn to restart every `nodes` epochs, and may postpone some of these
+    // turns.
     let turns_per_node = MAX_POSTPONEMENTS + 1;
     CEREMONY_WAIT_EPOCHS + (turns_per_node * nodes) as u64
 }

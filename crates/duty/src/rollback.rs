@@ -37,7 +37,8 @@ pub struct PeerMemory {
     pub seen: PeerWatermarks,
     /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset this time.
     pub since: Time,
-    /// For each peer whose messages were arriving when this memory was saved, the time since which they had arrived without a gap.
+    /// For each peer, the time since which its messages have arrived without a gap. A peer is left out if its messages were not arriving at
+    /// the time `until`.
     pub linked: BTreeMap<PeerIndex, Time>,
     /// When this memory was saved.
     pub until: Time,
@@ -59,7 +60,7 @@ pub struct WatermarkQuery {
     pub instance: InstanceId,
     /// The timestamp of the peer's last reply to this process. Repeating it proves that the process was running at that time.
     pub echo: Option<Time>,
-    /// Whether the reply should include the highest signatures that the peer has seen from the sender.
+    /// Whether the sender asks for its own watermarks: the highest signatures that the replying peer has seen from the sender.
     pub asks: bool,
 }
 
@@ -133,8 +134,8 @@ impl RollbackCheck {
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// Peers send their latest signatures again after a restart. So if the node was down for at most `max_downtime_ns`, it has missed
-    /// nothing, and counts as having recorded signatures all along.
+    /// When this node restarts, its peers send their latest signatures again. So if this node was down for at most `max_downtime_ns`, it
+    /// has missed nothing, and counts as having recorded signatures all along.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -161,7 +162,7 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores the two times in a peer's reply that tell which of this node's signatures the peer can have seen.
+    /// Stores two timestamps from a peer's reply. Together they tell which of this node's signatures the peer can have seen.
     ///
     /// The peer has been recording signatures since `peer_recording_since`. This node's messages have arrived there without a gap since
     /// `linked_since`.
@@ -232,14 +233,14 @@ impl RollbackCheck {
 
     /// Returns the reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
-        let wants_watermarks = query.asks;
+        let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // If the peer's messages have not been arriving, the period without a gap begins only now.
+        // The reply says since when the peer's messages have arrived without a gap. If none have been arriving, that time is now.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let second_process = self.duplicates.other_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
-            seen: if wants_watermarks { Some(watermarks()) } else { None },
+            seen: if asks_for_watermarks { Some(watermarks()) } else { None },
             since: Some(self.recording_since),
             linked_since: Some(linked_since),
             duplicate: second_process,
@@ -255,7 +256,8 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp of a peer's reply. The next query repeats the timestamp, which proves that this process was running then.
+    /// Stores the timestamp `at` of a peer's reply. The next query repeats `at`, and so proves to the peer that this process was running at
+    /// that time.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.echoes.insert(peer, at);
     }

@@ -15,7 +15,8 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns the highest slot and epochs that a node can have signed when the chain is at slot `present`.
+    /// Returns the bound on what a node can have signed by the slot `present`. A cluster decides at most one slot ahead, so the bound is
+    /// the slot after `present`. The highest epochs follow from that slot.
     ///
     /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
@@ -34,10 +35,11 @@ impl FormerSignatures {
 
     /// Returns the earliest source epoch with which a new attestation cannot surround an attestation of an earlier process.
     pub fn first_source(&self) -> Epoch {
+        // An earlier attestation's source is at most one below the last target. Surrounding that attestation takes a still lower source.
         Epoch(self.last_target().0.saturating_sub(1))
     }
 
-    /// Whether `what` is safe to sign, whatever the earlier processes have signed within this bound.
+    /// Whether the message `what` is safe to sign, because it cannot conflict with anything that the earlier processes can have signed.
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
@@ -47,11 +49,10 @@ impl FormerSignatures {
         }
     }
 
-    /// Returns the floor for the ledger in the slot `present`. The floor makes the ledger refuse every target epoch and slot that an
-    /// earlier process can have signed.
+    /// Returns the floor that the ledger should store in the slot `present`. The ledger refuses to sign at or below its floor.
     ///
-    /// The target is left out until its epoch is over, and the slot is left out until it is over. So the floor never refuses a duty that is
-    /// still current.
+    /// The floor includes [`last_target`](Self::last_target) once that epoch is over, and [`last_slot`](Self::last_slot) once that slot is
+    /// over. So the floor never refuses a duty that is still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // The source floor stays at 0. A higher source floor would refuse all attestations while the chain does not finalize.

@@ -49,9 +49,10 @@ impl Handover {
         Interchange::new(Root::ZERO, validators.into_iter().map(signed).collect())
     }
 
-    /// Refuses what old shares would sign after their last epoch.
+    /// Refuses the message `what` if it is later than the last epoch of the old key shares.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
-        // The new shares sign every later epoch, and their ledgers do not know what the old shares would sign there.
+        // The new shares sign every later epoch, and have their own ledgers. If the old shares signed there too, no ledger would notice a
+        // slashable conflict between the two signatures.
         let epoch = Watermark::of(what).epoch(self.slots_per_epoch);
         if epoch > self.last_epoch {
             return Err(Refusal::SharesExpired { last_epoch: self.last_epoch });

@@ -162,8 +162,10 @@ impl History {
     }
 
     /// Raises the floor, and never lowers it. A message that is still recorded in full can be signed again even below the floor.
-    pub(crate) fn raise(&mut self, floor: impl Into<Watermark>) {
-        self.floor = Watermark::from(self.floor).raised_to(floor.into()).into();
+    pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
+        let current = Watermark::from(self.floor);
+        let raised = current.raised_to(at_least.into());
+        self.floor = Floor::from(raised);
     }
 
     /// Returns the limit below which new messages are refused.

@@ -147,10 +147,11 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Replaces the set of slashed validators, for which nothing is permitted. The set is not stored, so a beacon node's wrong response
-    /// counts only until the next response.
+    /// Replaces the set of slashed validators, for which nothing is permitted. The set is kept only in memory, so a beacon node's wrong
+    /// response counts only until the next response.
     ///
-    /// [`check`](Ledger::check) ignores the set, so that the cluster still reaches consensus for its other validators.
+    /// [`check`](Ledger::check) ignores the set. A node votes in consensus only for values that pass `check`, so one slashed validator
+    /// would otherwise block the duties of the others.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
@@ -289,14 +290,15 @@ impl<S: Store> Ledger<S> {
         self.require_open()?;
         let (behind, others): (Vec<_>, Vec<_>) = self.pair_with_inherited(seen).partition(Behind::is_certain);
         let mut batch = Batch::default();
-        for Behind { key, ledger: inherited, seen: seen_by_peers } in &behind {
+        for Behind { key, ledger: known_of_other_processes, seen: seen_by_peers } in &behind {
             let Some(history) = self.histories.get(key) else { continue };
             batch.floors.push((*key, history.watermark().raised_to(*seen_by_peers).into()));
             for record in history.records() {
-                // Every record above the inherited watermark comes from this process.
-                let was_permitted_here = inherited.is_below(record.what);
-                let is_above_other_process = seen_by_peers.is_below(record.what);
-                if was_permitted_here && !is_above_other_process {
+                // A record above everything that is known of other processes was permitted by this process.
+                let was_permitted_here = known_of_other_processes.is_below(record.what);
+                // The other process may have signed any target or slot up to the highest that the peers have seen.
+                let may_conflict = !seen_by_peers.is_below(record.what);
+                if was_permitted_here && may_conflict {
                     // A second record without a signing root keeps the ledger from permitting this message again.
                     batch.records.push((*key, Record { signing_root: None, ..record }));
                 }
@@ -312,8 +314,10 @@ impl<S: Store> Ledger<S> {
         for validator in &behind {
             self.inherited.raise(validator.key, validator.seen);
         }
-        // An earlier call may have raised a validator's target but not its source. The ledger then looks up to date, although it may
-        // lack an attestation. The sign of this case is a gap of more than one epoch between source and target.
+        // The caller believes a single peer about a target, but needs f + 1 peers for a source. So an earlier call may have raised only the
+        // target. The ledger then looks up to date, although it may lack an attestation with a higher source.
+        //
+        // A source is normally the epoch just before the target. A wider gap is therefore the sign of this case.
         let possibly_behind = others.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
@@ -321,13 +325,19 @@ impl<S: Store> Ledger<S> {
     /// Returns the validators for which another process has signed something that the ledger does not know. `seen` has the highest
     /// signatures of other processes, as peers report them.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores the records that this process has added, which could hide such a signature.
+    /// Unlike [`behind`](Ledger::behind), this ignores the records that this process has added. A later record of this process would make
+    /// the ledger look up to date, although it lacks the other process's signature.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         self.pair_with_inherited(seen).filter(Behind::is_certain).collect()
     }
 
-    /// Pairs each watermark in `seen` with what the ledger knows of other processes' signatures for the same validator. Skips unknown
-    /// validators. The result includes validators that are up to date, so the caller has to test [`Behind::is_certain`].
+    /// Pairs each watermark in `seen` with the validator's *inherited* watermark, which goes into [`Behind::ledger`]. Skips unknown
+    /// validators.
+    ///
+    /// The inherited watermark covers only the signatures of other processes. This process's records are left out, because they could hide
+    /// a missing signature.
+    ///
+    /// The result also includes validators that are up to date, so the caller has to test [`Behind::is_certain`].
     fn pair_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })

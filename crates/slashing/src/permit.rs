@@ -7,10 +7,10 @@ use crate::{DutyId, Item, Refusal};
 
 /// A ledger's answer: the items that it has recorded, and those that it refuses.
 ///
-/// The ledger creates a permit only after its store has committed the records. A permit cannot be cloned, but the same request gives a new
-/// permit.
+/// The ledger creates a permit only after its store has committed the records. A permit cannot be cloned. A caller that needs another
+/// permit repeats its request.
 ///
-/// This type is not enough to sign with a key share, because its store may be in memory or in another process. Signing takes a
+/// A `Permit` is not enough to sign with a key share, because it may come from a ledger in memory or in another process. Signing takes a
 /// `SigningPermit`, which only the ledger on disk creates.
 ///
 /// ```compile_fail,E0599

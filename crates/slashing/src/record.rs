@@ -36,7 +36,7 @@ pub struct Watermark {
 /// The limit below which a validator signs nothing new. Pruning, imports and peers' reports raise the floor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Floor {
-    /// An attestation needs at least this source, and a higher target. `None` means no limit.
+    /// A new attestation needs a source of at least `vote.source`, and a target above `vote.target`. `None` means no limit.
     pub vote: Option<AttestationEpochs>,
     /// A block needs a higher slot. `None` means no limit.
     pub block: Option<Slot>,
@@ -50,13 +50,13 @@ impl From<Watermark> for Floor {
 }
 
 impl From<Floor> for Watermark {
-    /// Returns the highest epochs and slot that may have been signed, if only the floor is known.
+    /// Treats the floor as a watermark. Anything at or below the floor may have been signed.
     fn from(Floor { vote, block }: Floor) -> Watermark {
         Watermark { vote, block }
     }
 }
 
-/// A validator whose ledger lacks, or may lack, signatures that were seen elsewhere.
+/// A validator that has signatures which this node's ledger lacks, or may lack. The signatures were seen elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator.
@@ -90,17 +90,19 @@ impl Watermark {
         }
     }
 
-    /// Whether `what` may be slashable together with a message at or below this watermark. That is the case if its target or slot is not
-    /// above the watermark, or if its source is earlier.
+    /// Whether `what` may be slashable together with a message at or below this watermark. A safe message has a higher target or slot than
+    /// the watermark, and no earlier source.
     pub fn conflicts_with(&self, what: Signable) -> bool {
         let is_source_earlier = match what {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),
             Signable::Block { .. } => false,
         };
-        !self.is_below(what) || is_source_earlier
+        let has_higher_target_or_slot = self.is_below(what);
+        !has_higher_target_or_slot || is_source_earlier
     }
 
-    /// Returns the parts of this watermark that exceed `other`. An epoch that does not exceed `other` becomes 0, and such a slot `None`.
+    /// Returns the parts of this watermark that exceed `other`. An epoch that does not exceed `other` becomes 0. A slot that does not
+    /// exceed `other` becomes `None`.
     #[must_use]
     pub fn beyond(self, other: Watermark) -> Watermark {
         let epoch_if_higher = |ours: Epoch, theirs: Epoch| if ours > theirs { ours } else { Epoch(0) };

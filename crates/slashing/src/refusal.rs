@@ -18,7 +18,7 @@ pub enum Refusal {
     /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator for good.
     #[error("epoch or slot {number} is beyond anything a chain can reach")]
     NumberOutOfRange {
-        /// The number.
+        /// The epoch or slot that is too high.
         number: u64,
     },
     /// The block's slot or the attestation's target is in the future (see [`Present`](crate::Present)).
@@ -42,7 +42,7 @@ pub enum Refusal {
     /// A different attestation with the same target is recorded (slashable: double vote).
     #[error("a different vote for target epoch {target_epoch} is already recorded (double vote)")]
     DoubleVote {
-        /// The common target.
+        /// The target of both the requested and the recorded attestation.
         target_epoch: Epoch,
     },
     /// The attestation would surround a recorded attestation (slashable).
@@ -80,7 +80,7 @@ pub enum Refusal {
     /// Another block for the same slot is recorded (slashable: double proposal).
     #[error("a different block for slot {slot} is already recorded (double proposal)")]
     ConflictingBlock {
-        /// The common slot.
+        /// The slot of both the requested and the recorded block.
         slot: Slot,
     },
     /// The slot is not above the validator's floor (EIP-3076 condition 1).

@@ -1,5 +1,8 @@
-//! The files in which a node notes its backups: which lock the latest backup has, whether the node was restored, and whether the operator
-//! has confirmed the restored key shares. These files are in the slashing ledger's directory.
+//! The files in which a node keeps track of its backups. They lie in the slashing ledger's directory, and record three things:
+//!
+//! - the hash of the cluster lock in the latest backup,
+//! - whether the node was restored,
+//! - whether the operator has confirmed the restored key shares.
 
 use std::fs;
 
@@ -33,7 +36,8 @@ pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
 /// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the lock that
 /// waits for the switch.
 pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<&'static str> {
-    if has_shares(data, next.unwrap_or(lock_hash)) {
+    let are_newest_shares_backed_up = has_shares(data, next.unwrap_or(lock_hash));
+    if are_newest_shares_backed_up {
         return None;
     }
     if next.is_some() {
@@ -41,6 +45,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
+    // A backup of the present lock is enough, even if it is not known to have all key shares.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -52,8 +57,11 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
 
 /// Whether the node was restored from a backup of a different lock, and has since caught up to the lock `lock_hash`.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
-    // The restore records the backup's lock as the lock of the latest backup. A readable record of another lock shows a later switch.
-    let is_backup_of_other_lock = file_lists_lock(data, names::LAST_BACKUP, lock_hash) == Some(false);
+    // A restore writes the hash of the backup's lock into `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched locks
+    // since.
+    let is_backup_of_this_lock = file_lists_lock(data, names::LAST_BACKUP, lock_hash);
+    // An unreadable file (`None`) shows nothing.
+    let is_backup_of_other_lock = is_backup_of_this_lock == Some(false);
     data.node_state().is_restored() && is_backup_of_other_lock
 }
 
@@ -63,7 +71,8 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Also writes the marker of the doppelganger check, so that even a release without backups runs that check.
+/// Marks a node as restored. Also writes the marker file of the doppelganger check. So the check runs even after a downgrade to a release
+/// that knows nothing of backups.
 ///
 /// # Errors
 /// The markers cannot be written.
@@ -87,7 +96,7 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// Returns when the operator has confirmed the key shares of this lock, in Unix seconds.
+/// Returns the time at which the operator confirmed the key shares of this lock, in Unix seconds.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
     let text = String::from_utf8(note).ok()?;

@@ -1,6 +1,7 @@
-//! The two files of the brake, which halts signing after a slashing. The node writes the list of slashed validators, and the operator's
-//! command writes the list of acknowledged validators, so neither overwrites the other. Both files survive a change of the lock, and are
-//! part of backups.
+//! The two files of the brake, which halts signing after a slashing.
+//!
+//! The node writes the list of slashed validators. The operator's command writes a second list, with the slashings that the operator has
+//! acknowledged. So neither writer overwrites the other. Both files survive a change of the lock, and are part of backups.
 
 use std::collections::BTreeSet;
 use std::path::Path;

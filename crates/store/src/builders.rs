@@ -28,7 +28,9 @@ pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
     directory::replace_file(&data.path(names::BUILDERS), &json, 0o644)
 }
 
-/// Parses a builder's URL into a builder without keys or trust. The URL's fragment is the data to sign, as text or as hex after `0x`.
+/// Parses a builder's URL. The resulting builder lists no public keys, and is trusted with no payment (`trusted_gwei` is 0).
+///
+/// A proposer signs some data to authenticate its requests to a builder. The URL's fragment gives that data, as text or as hex after `0x`.
 /// Without a fragment, the data is the host name.
 ///
 /// # Errors

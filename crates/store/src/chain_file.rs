@@ -49,12 +49,12 @@ impl ChainFile {
         &self.path
     }
 
-    /// Returns the constants and forks of the chain with this genesis fork version. Returns `None` if the chain is neither built in nor
-    /// stored.
+    /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
+    /// and from this file. Returns `None` if neither has the chain.
     ///
     /// For a public network, the file can only add later forks, and is ignored if it contradicts the built-in table. The exception is a
-    /// file with another genesis validators root, which describes a test chain that reuses the fork version. A node never writes such a
-    /// file itself.
+    /// file with another genesis validators root, which describes a test chain that reuses the fork version. Such a file has to be supplied
+    /// from outside, because a node never writes one.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or of another network.

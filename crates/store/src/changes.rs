@@ -129,10 +129,12 @@ impl StoredBoard {
             matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
         match self.board.take(statement, now) {
             Ok(_) => true,
-            // The statement's suggestion or the approvals may still arrive.
+            // The board accepts a statement only after its suggestion, and accepts signatures or reports only after enough approvals. The
+            // missing statements may still arrive.
             Err(Refusal::Unknown | Refusal::Misplaced) => false,
             // A suggestion from the future becomes valid when the clock reaches its time.
-            Err(_) => !is_dated_ahead,
+            Err(_) if is_dated_ahead => false,
+            Err(_) => true,
         }
     }
 
@@ -148,12 +150,13 @@ impl StoredBoard {
         Ok(Claim(file))
     }
 
-    /// Like [`StoredBoard::claim`], but returns `None` instead of waiting if another process holds the lock.
+    /// Like [`StoredBoard::claim`], but returns `None` instead of waiting if another process has locked the directory.
     ///
     /// # Errors
     /// The directory cannot be made or read.
     pub fn try_claim(&mut self, now: u64) -> Result<Option<Claim>, Error> {
         let file = self.open_directory()?;
+        // Any other error is ignored, because some file systems do not support locks.
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Ok(None);
         }
@@ -236,9 +239,11 @@ impl StoredBoard {
             if self.board.entry(id).is_some() {
                 continue;
             }
-            // A consent file holds partial signatures, so it is deleted as soon as its suggestion is known to be unusable.
+            // A consent file holds partial signatures, so it is deleted as early as possible. If the suggestion's file was handled and the
+            // suggestion is still not on the board, the board has refused the suggestion for good.
             let is_useless_consent = ending == CONSENT && self.has_handled_suggestion_file(id);
-            // A suggestion may be off the board only because the local clock is slow. So other files stay until they are very old.
+            // A slow local clock makes a valid suggestion look dated in the future, so the board refuses it for now. Therefore other files
+            // stay until they are very old.
             if just_expired.contains(&id) || is_useless_consent || has_outlived_any_suggestion(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -310,8 +315,8 @@ pub fn is_consent(name: &str) -> bool {
 
 /// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
 ///
-/// Statements are no evidence of that, because an intruder in the sandboxed node could write them. The sandbox forbids writing consent
-/// files, which only the operator's command creates. So a suggestion counts only if a consent file is named after the suggestion's hash.
+/// Statements are no evidence of that, because an intruder in the sandboxed node could write them. But only the operator's command can
+/// write a consent file. That file's name has the hash of the approved suggestion, so the intruder cannot substitute another suggestion.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }

@@ -10,10 +10,11 @@ use duty::Time;
 /// The largest single correction of the clock, so that a jump of the wall clock does not make the slots jump.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
 
-/// The drift between wall time and this clock from which a warning is logged.
+/// A warning is logged once the node's clock and wall time differ by this many nanoseconds.
 pub const WARN_DRIFT_NS: i64 = 100_000_000;
 
-/// Time since genesis that never runs backwards. Clones share their corrections.
+/// Time since genesis that never runs backwards. The clock is corrected towards wall time in small steps, and each correction applies to
+/// all clones.
 #[derive(Clone, Debug)]
 pub struct Clock {
     origin: Instant,

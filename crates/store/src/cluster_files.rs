@@ -186,8 +186,7 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
 
 /// Verifies the lock, unless the operator skips the checks, and returns the validators' keys.
 ///
-/// The builder registrations are left out, because they are verified later. The wallets' signatures are left out if they were verified
-/// already.
+/// Two checks may be skipped here. The builder registrations are verified later. The wallets' signatures are not verified a second time.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
@@ -290,7 +289,7 @@ pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Displ
     Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
 }
 
-/// Uses one thread for each available processor.
+/// Runs the pieces of a lock's verification in parallel, with one thread for each available processor.
 struct Cores;
 
 impl Workers for Cores {

@@ -42,11 +42,12 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
     paths.filter(|file| file.extension() == Some("json".as_ref())).collect()
 }
 
-/// Whether the file can be read and parsed. `shape` tells whether the file is listed in the table itself, or lies in a listed directory.
+/// Whether the file at `path` can be read and parsed. `shape` comes from the file's row in [`TABLE`](crate::names::TABLE). If that row is
+/// for a directory, `path` is one of the files in the directory.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {
-        // The only directories that are checked are those of exits.
+        // Only directories of exits are checked, so each of their files must be a signed exit.
         Shape::Directory => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
         Shape::File => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
     }

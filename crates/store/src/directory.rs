@@ -25,7 +25,7 @@ const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the nod
 pub struct WriteOptions<'a> {
     /// The signing history of the cluster's validators.
     pub history: &'a Interchange,
-    /// Whether another client may still have the whole keys.
+    /// Whether the shares were split from existing validator keys. Another client may then still have the whole keys.
     pub is_split: bool,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
@@ -88,8 +88,10 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
     })
 }
 
-/// Writes files into a directory that must be missing or empty. A file's path may include a subdirectory. `finish` can add more files to
-/// the draft before it is put in place. The directory appears completely or not at all, and only this user can read it.
+/// Writes files into a directory that must be missing or empty. A file's path may include a subdirectory. The directory appears completely
+/// or not at all, and only this user can read it.
+///
+/// The files first go into a temporary directory, the *draft*. `finish` can add more files to the draft before it is put in place.
 ///
 /// # Errors
 /// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); or the files cannot be
@@ -104,7 +106,8 @@ pub fn write_tree<'a>(
         let mut created = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
-            // Create the file's parents, from the innermost up to the first that exists. The draft itself exists already.
+            // Walk up from the file to the first directory that is already made. `make_private` creates missing ancestors too, but sets the
+            // permissions of only one directory.
             for parent in path.ancestors().skip(1) {
                 if created.contains(parent) {
                     break;
@@ -288,7 +291,8 @@ pub fn drafted(draft: &str) -> Option<&str> {
     if is_process_id { Some(name) } else { None }
 }
 
-/// Gives a file to the owner of its directory, so that the node can read what a command has written as root. Has no effect for other users.
+/// Gives a file to the owner of its directory, so that the node can read what a command has written as root. Has no effect unless this
+/// process runs as root.
 pub fn give_to_owner_of_parent(path: &Path) {
     if let Ok(parent) = fs::metadata(path.with_file_name(".")) {
         let _ = std::os::unix::fs::lchown(path, Some(parent.uid()), Some(parent.gid()));

@@ -13,7 +13,7 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// of that change's ceremony.
 const VOID: &str = "void";
 
-/// The maximum size of the file of ends. Each change in a cluster of seven operators adds about 3 KiB.
+/// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Reads the node's proofs that its present or former locks were replaced. If the file is missing, the node has no proofs.
@@ -63,11 +63,11 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the file of proofs for a new data directory, whose lock replaces the lock `replaced`. `earlier` is the operator's old data
-/// directory, if there is one.
+/// Returns the file of proofs for the data directory of a changed cluster. `replaced` is the cluster's old lock. `earlier` is the
+/// operator's old data directory, if there is one.
 ///
-/// The file lists the replaced lock. So the new node recognises a peer that still runs that lock, and can pass on the proof that the lock
-/// was replaced.
+/// The file always lists the old lock, so that the new node recognises a peer that still runs that lock. The file also has any proofs from
+/// `earlier`, which the new node can pass on.
 pub fn of_successor(replaced: &Lock, key: &NodeKey, earlier: Option<&DataDirectory>) -> Artefact {
     // A read error is ignored, because it must not keep the new key shares from being stored.
     let known = earlier.and_then(|data| read(data, replaced, key).ok());
@@ -75,10 +75,11 @@ pub fn of_successor(replaced: &Lock, key: &NodeKey, earlier: Option<&DataDirecto
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
 }
 
-/// Writes a marker file for each abandoned change. Release 0.3.0 reads only these markers, so the changes stay abandoned after a downgrade.
+/// Writes a marker file named `void` for each abandoned change. Release 0.3.0 reads only these markers, so the changes stay abandoned after
+/// a downgrade.
 ///
 /// # Errors
-/// A note cannot be written.
+/// A marker file or its directory cannot be written.
 pub fn note_void_for_older_releases(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     for id in ends.void_changes() {
         let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);

@@ -62,7 +62,7 @@ pub enum Error {
     ForeignKey {
         /// The key file.
         key: PathBuf,
-        /// The lock file.
+        /// The path of the cluster lock.
         lock: PathBuf,
         /// Why the lock does not have the key.
         why: String,
@@ -98,7 +98,7 @@ pub enum Error {
     LedgerElsewhere {
         /// The configured path.
         path: PathBuf,
-        /// The path beside the cluster lock.
+        /// The ledger's usual path, beside the cluster lock. A ledger exists there.
         usual: PathBuf,
     },
     /// There is neither a slashing ledger nor a declared signing history.
@@ -126,7 +126,8 @@ pub enum Error {
         /// The validator.
         key: cluster::GroupKey,
     },
-    /// The only declared history cannot be marked as imported, so every new ledger would begin with it.
+    /// A validator's history is only in a file that cannot be renamed to mark it as imported. That file must not start a ledger. If the
+    /// ledger were lost, the next ledger would start from the same file, and lack everything signed in between.
     #[error(
         "the slashing ledger {} cannot begin with {}, which cannot be marked as imported ({cause}): if the ledger \
          were lost, the next one would begin with the same history. If this node has signed before, restore its \
@@ -137,9 +138,9 @@ pub enum Error {
     Unmarkable {
         /// The path of the ledger.
         path: PathBuf,
-        /// The system's error that keeps the history's file from being renamed. The rename is what marks the history as imported.
+        /// The path of the file with the signing history.
         declaration: PathBuf,
-        /// Why the history cannot be marked as imported.
+        /// The system's error that keeps the file from being renamed. The rename is what marks the history as imported.
         cause: io::Error,
     },
     /// The declared history was imported, but its file cannot be renamed to mark that.

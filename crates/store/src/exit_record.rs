@@ -12,7 +12,8 @@ pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the record of exits";
 
-/// Two tasks of a node write the file, and neither may undo what the other has added.
+/// Held while the file is read, extended and written back. Two tasks of a node write the file, and neither may undo what the other has
+/// added.
 static WRITING: Mutex<()> = Mutex::new(());
 
 /// Reads the record of exits from the data directory. A missing file counts as an empty record.

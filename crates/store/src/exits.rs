@@ -18,8 +18,8 @@ const MAX_BYTES: u64 = 4_096;
 /// The file extension of a note that the operator has dropped an exit.
 const DROPPED: &str = "dropped";
 
-/// An empty marker file, named after a validator and an epoch, records a dropped exit. If the exits of all epochs are dropped, the name has
-/// this word in place of the epoch.
+/// The word that replaces the epoch in the file name of a note, if the operator has cancelled ("dropped") all exits of a validator. Such a
+/// note is an empty file, named after a validator and an epoch.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -45,8 +45,8 @@ impl ExitStore {
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let (mut paths, others): (Vec<_>, Vec<_>) =
             paths.partition(|path| path.extension().is_some_and(|end| end == "json"));
-        // A process that was killed during a write leaves a temporary file. That file has a signature which would stay after the exit is
-        // dropped.
+        // A process that was killed during a write leaves a temporary file with a signed exit. Cancelling the exit would not delete that
+        // file, so the signature would stay on disk against the operator's will.
         let is_draft = |path: &&PathBuf| {
             path.extension().is_some_and(|end| end.as_encoded_bytes().starts_with(b"draft"))
         };
@@ -116,16 +116,17 @@ impl ExitStore {
         let _ = fs::remove_file(self.path(key, epoch));
     }
 
-    /// Durably deletes the exits that `is_meant` selects, and returns them.
+    /// Durably deletes the exits for which `should_discard` is true, and returns them.
     ///
     /// # Errors
     /// A file cannot be deleted.
     pub fn discard(
         &self,
-        is_meant: impl Fn(&GroupKey, &VoluntaryExit) -> bool,
+        should_discard: impl Fn(&GroupKey, &VoluntaryExit) -> bool,
     ) -> Result<Vec<VoluntaryExit>, Error> {
         let mut discarded = Vec::new();
-        for (key, exit) in self.by_validator().iter().filter(|(key, exit)| is_meant(key, &exit.message)) {
+        for (key, exit) in self.by_validator().iter().filter(|(key, exit)| should_discard(key, &exit.message))
+        {
             let path = self.path(key, exit.message.epoch);
             fs::remove_file(&path).map_err(|cause| Error::Write { path, cause })?;
             discarded.push(exit.message);
@@ -165,16 +166,16 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Returns whether the operator has dropped this complete exit, so that it must not be published.
+    /// Returns whether the operator has cancelled ("dropped") this complete exit, so that it must not be published.
     ///
-    /// This call may write a file. If the exit is dropped only by the marker that covers all epochs, a marker for this epoch is added.
-    /// Release 0.3.0 reads only such markers, and must not publish the exit after a downgrade.
+    /// This call may write a file. Release 0.3.0 reads only notes that name an epoch, and must not publish the exit after a downgrade. So
+    /// if only the note for all epochs exists, a note for this epoch is added.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         if !self.is_dropped(key, epoch) {
             return false;
         }
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // An error is ignored, because this release also reads the marker that covers all epochs. The next call retries the write.
+            // An error is ignored, because this release also reads the note for all epochs. The next call retries the write.
             let _ = self.note_dropped(key, epoch);
         }
         true
@@ -198,8 +199,8 @@ impl ExitStore {
         self.write(key, exit)
     }
 
-    /// Moves the notes of dropped exits into the store that replaces this store. The notes are about validators, so they stay valid when
-    /// the key shares change.
+    /// Moves the files that record cancelled ("dropped") exits into `successor`, the store of the new key shares. These notes are about
+    /// validators, so they stay valid when the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         let entries = fs::read_dir(self.notes()).into_iter().flatten().flatten();
         for note in entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED)) {

@@ -10,8 +10,10 @@
 //! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
 //!
 //! To change a validator's fees, the operators jointly sign a new registration. The newest registration replaces the registration in the
-//! cluster lock. A registration with a future timestamp does not count yet, because it would block all corrections until then. The file has
-//! Charon's format and name, and both programs read and write it.
+//! cluster lock. A registration with a future timestamp does not count yet, because a correction with today's timestamp could not replace
+//! it.
+//!
+//! The file of these newer registrations has Charon's format and name, and both programs read and write it.
 
 pub mod former;
 mod proposer_preferences;
@@ -96,8 +98,10 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. For each of their validators, the file keeps at most two registrations: the newest that is in effect,
-/// and the newest with a future timestamp. A stored registration that is dated beyond the clock tolerance is removed.
+/// Adds registrations to the file. Only the entries of their validators change, in two steps.
+///
+/// First, entries that were already in the file are removed if they are more than [`CLOCK_TOLERANCE_S`] in the future. Then two of the
+/// remaining and the added registrations are kept for each validator: the newest that is in effect, and the newest with a future timestamp.
 ///
 /// # Errors
 /// The file cannot be read or written.

@@ -56,7 +56,8 @@ impl Format {
     /// The deposit file of the staking launchpad.
     pub const DEPOSITS: Format = Format::new("a file of complete deposits", &[&["withdrawal_credentials"]]);
 
-    /// All formats, in the order in which they are tried. A format comes before any other format whose keywords it also contains.
+    /// All formats, in the order in which they are tried. A file of one format can contain the keywords of another. The more specific
+    /// format therefore comes first.
     const ALL: [Format; 13] = [
         Format::new("a backup", &[&["age-encryption.org"]]),
         Format::new("a database, such as a slashing ledger", &[&["SQLite format 3"]]),
@@ -126,7 +127,7 @@ impl Format {
         Ok(parsed)
     }
 
-    /// Extracts the JSON documents from a file. Returns `None` if there is no document, or if part of the file may have been lost.
+    /// Extracts the JSON documents from a file. Returns `None` if there is no document, or if the file seems to be truncated or damaged.
     pub fn documents(self, file: &[u8]) -> Option<Vec<String>> {
         let mut found = Vec::new();
         self.extract_documents(&cluster::text::decode(file).ok()?, MAX_DEPTH, &mut found)?;
@@ -139,8 +140,8 @@ impl Format {
         // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // Pasted text often lacks its last braces, but may then lack more. Adding the braces is safe only for a signed document, because
-        // any other loss makes its signature invalid. A signing history could have lost entries unnoticed.
+        // Pasted text often lacks its closing braces, and may have lost content with them. So the braces are added only to a signed
+        // document, where lost content makes the signature invalid. A signing history could have lost entries unnoticed.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {

@@ -100,8 +100,8 @@ impl LedgerControl {
         let socket = server::socket_path(self.data.ledger());
         // This command changes nothing, so it serves as a ping.
         let reply = codec::request(&socket, self.lock_hash, Command::Unchanged).await;
-        let does_nobody_listen = matches!(reply, Ok(None));
-        !does_nobody_listen
+        // `Ok(None)` is the only result which shows that no node listens.
+        !matches!(reply, Ok(None))
     }
 
     /// Sends the command to the running node, or executes it on the ledger file if no node listens.
@@ -139,7 +139,8 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            // A new last epoch in the copy would not stop the real node.
+            // This command stores a last epoch for the key shares. In a copy, that epoch would not stop the real node. The command is
+            // harmless only if the ledger already has this last epoch or a lower one.
             Command::Promise(last_epoch) => {
                 ledger.handover().is_none_or(|stored| stored.last_epoch > last_epoch)
             }
@@ -155,7 +156,7 @@ impl LedgerControl {
         if let Some(clock) = &self.clock {
             return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
         }
-        // Only the check that the ledger has no last epoch works without a clock.
+        // `Command::Unchanged` checks that the ledger has no last epoch. It is the only command that works without a clock.
         if command == Command::Unchanged {
             return Ok(handover::require_no_promise(&ledger));
         }

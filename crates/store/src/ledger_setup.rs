@@ -67,8 +67,8 @@ pub fn missing(data: &DataDirectory) -> Error {
 /// Opens or creates the ledger, and imports the declared signing histories.
 ///
 /// # Errors
-/// A validator is neither in the ledger nor declared ([`Error::NoLedger`], [`Error::NoHistory`], [`Error::Unmarkable`]), or a file cannot
-/// be used.
+/// A validator is not in the ledger, and no signing history file lists it ([`Error::NoLedger`], [`Error::NoHistory`]). The only file that
+/// lists it cannot be marked as imported ([`Error::Unmarkable`]). Or a file cannot be used.
 pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     open_declared(data, owner).map(|(ledger, _)| ledger)
 }
@@ -78,7 +78,7 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 /// `network` is the chain's genesis validators root. If it is `None`, the root in the files is assumed to be right.
 ///
 /// # Errors
-/// The errors of [`open_ledger`], except that the ledger may be in use by another process.
+/// The errors of [`open_ledger`]. But here it is no error if another process uses the ledger.
 pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
     require(data)?;
@@ -97,9 +97,9 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
         None => expected_owner.validators.clone(),
     };
     require_declared(path, &unknown, declaration::read_all(data, &expected_owner)?)?;
-    // A node's first start may have created the ledger meanwhile.
+    // The path is tested again, because a node's first start may have created the ledger meanwhile.
     if exists(path)? {
-        // This second look also checks that the ledger belongs to this cluster and network.
+        // With an owner, `examine` also checks that the ledger belongs to this cluster and network.
         SqliteStore::examine(path, Some(&expected_owner))?;
     } else {
         SqliteStore::require_no_ledger_files(path)?;
@@ -132,8 +132,10 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 pub struct ImportOutcome {
     /// The ledger's report.
     pub imported: Imported,
-    /// The cluster's validators whose history is still unknown. While there are any, new validators are not added to the ledger. Their
-    /// imported history waits in a file until a later import supplies the rest.
+    /// The cluster's validators whose history is still unknown.
+    ///
+    /// While this list is not empty, no validator is added to the ledger. The histories imported for other new validators wait in a file,
+    /// until a later import covers the validators in this list.
     pub missing: Vec<GroupKey>,
 }
 
@@ -152,6 +154,7 @@ pub fn import(
     strategy: Strategy,
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
+    // The import is first tried on a ledger in memory. That report is returned if the real import has to wait.
     let mut trial_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
     let ledger_exists = exists(path)?;
     let unknown = unknown_validators(path, owner)?;
@@ -169,8 +172,8 @@ pub fn import(
         }
     };
     if ledger_exists {
-        // Only validators that the ledger lacks are declared. A declaration may stay for a long time. If the ledger were lost
-        // meanwhile, a new ledger would take the declaration's outdated history of the other validators for complete.
+        // Only validators that the ledger lacks are declared. A declaration may stay for a long time, and the ledger may be lost meanwhile.
+        // If the declaration listed the other validators too, a new ledger would start from their outdated history.
         let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
@@ -186,6 +189,7 @@ pub fn import(
         if ledger_exists {
             let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
             let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
+            // Add the real ledger's conflicts to the report, without duplicates.
             trial_report.conflicts.retain(|conflict| !conflicts.contains(conflict));
             trial_report.conflicts.extend(conflicts);
         }
@@ -196,14 +200,16 @@ pub fn import(
         write_doppelganger_marker(data)?;
     }
     let (mut ledger, declaration_report) = open_declared(data, owner)?;
+    // The declaration covered only the validators that the ledger lacked. This second import covers the others.
     let mut imported = with_ledger_path(path, ledger.import(history, strategy))?;
-    // The history was already imported from the declaration, so its conflicts were reported by that first import.
+    // The first import has already found the conflicts in the declared part, so they are added to the report.
     imported.conflicts.extend(declaration_report.conflicts);
     Ok(ImportOutcome { imported, missing })
 }
 
-/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
-/// merged into one history.
+/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it.
+///
+/// Several such files are merged into one history. The exception is an empty history, which is returned without the others.
 ///
 /// # Errors
 /// A declaration cannot be read, or two are of different networks.
@@ -216,7 +222,7 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
             found.push((file, history));
         }
     }
-    // An empty history declares that the validators have never signed anything. Such a history is returned by itself.
+    // An empty history lists no validators, but declares that all unknown validators have never signed. A merge would lose that meaning.
     if let Some(never_signed) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
         return Ok(Some(found.swap_remove(never_signed)));
     }
@@ -226,7 +232,8 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     Ok(Some((file, joined)))
 }
 
-/// Writes a declared history, which replaces the earlier declaration and is imported at the next start. Returns the file's path.
+/// Writes the signing history that the node imports into its ledger at the next start. The file is called a *declaration*, and replaces any
+/// earlier declaration. Returns the file's path.
 ///
 /// # Errors
 /// The file can be written neither next to the lock nor next to the ledger.
@@ -289,15 +296,17 @@ pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
 /// Opens or creates the ledger, and imports all declared histories. Also returns the conflicts that the imports have found.
 fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteStore>, Imported), Error> {
     let path = data.ledger();
-    let found = declaration::read_all(data, owner)?;
+    let declarations = declaration::read_all(data, owner)?;
     let ledger_exists = exists(path)?;
-    if !ledger_exists && found.is_empty() {
+    if !ledger_exists && declarations.is_empty() {
         return Err(missing(data));
     }
-    let declared = require_declared(path, &unknown_validators(path, owner)?, found)?;
+    let unknown = unknown_validators(path, owner)?;
+    // On success, the check hands all declarations back.
+    let declarations = require_declared(path, &unknown, declarations)?;
     let mut ledger = if ledger_exists { open(path, owner)? } else { create(path, owner)? };
     let mut all = Imported::default();
-    for declaration in &declared {
+    for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
         // A file that cannot be marked is imported at every start, which is not worth a message.
@@ -316,7 +325,7 @@ fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteSt
         }
     }
     // The declarations are marked only now that the ledger has stored them, so a crash cannot lose a history.
-    for declaration in &declared {
+    for declaration in &declarations {
         if declaration.can_be_marked_imported() {
             declaration::mark(&declaration.path)?;
         }
@@ -334,8 +343,8 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 /// Checks that the operator's signing history files (`declared`) list every validator that the ledger does not know yet (`unknown`). An
 /// exported history can lack validators by mistake. On success, returns `declared` unchanged.
 ///
-/// After an import, the node marks the file so that it is never imported again. A file that cannot be marked does not count. If the ledger
-/// were lost, the next ledger would start from that file, and would lack everything signed in between.
+/// A file counts only if it can be marked as imported. Otherwise the file would stay in place after its import. If the ledger were then
+/// lost, the next ledger would start from that file, and would lack everything signed in between.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],

@@ -58,15 +58,15 @@ pub struct NextLock {
     pub last_epoch: Option<Epoch>,
 }
 
-/// The directory in which a node's next lock waits for the switch.
+/// Carries a node from its present cluster lock to the next. The state is a directory, in which the next lock waits for the switch.
 #[derive(Clone, Debug)]
 pub struct LockRotation {
     directory: PathBuf,
 }
 
 impl NodePaths {
-    /// Creates the paths for a node. Without a directory of `keystores`, as when a validator client signs, the default directory beside the
-    /// lock is used.
+    /// Creates the paths for a node. `keystores` is `None` if the node does not load its key shares itself, because a validator client
+    /// signs. The default directory beside the lock is used then.
     pub fn new(data: &DataDirectory, keystores: Option<&Path>) -> NodePaths {
         let keystores = keystores.map_or_else(|| data.path(names::KEYSTORES), Path::to_owned);
         NodePaths { data: data.clone(), keystores }
@@ -151,7 +151,7 @@ impl LockRotation {
         self.directory.join(names::FINISHED_LOCK)
     }
 
-    /// Returns the store of this node's pending exits as the new key shares have signed them.
+    /// Returns the store of the pending exits that this node has signed again with its new key shares.
     pub fn exits(&self) -> ExitStore {
         ExitStore::partial(&DataDirectory::at(&self.directory))
     }
@@ -183,8 +183,8 @@ impl LockRotation {
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
-    /// Marks the next lock as coming from a backup or a parcel. The lost machine may already have signed with the new shares, so the node's
-    /// first start with that lock takes the precautions of a restored node.
+    /// Marks the next lock as coming from a backup or a parcel. The node's previous machine may already have signed with the new shares. So
+    /// the first start with that lock takes the precautions of a restored node.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -206,8 +206,8 @@ impl LockRotation {
         self.require_no_change_under_way()?;
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // The directory has to name a suggestion, but this lock comes from a parcel. So the lock's hash stands in for the suggestion's ID.
-        // The board has no suggestion with that ID, so the node signs no report about it.
+        // The next lock's directory must record the ID of a suggestion, but a lock from a parcel has none. So the lock's hash stands in for
+        // the ID. The node knows no suggestion with that ID, and so signs no report about it.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -291,11 +291,11 @@ impl LockRotation {
     }
 }
 
-/// Marks the node as having left the cluster, and archives its key shares. The node cannot learn when the cluster's new shares are safe, so
-/// only the operator deletes the archived shares.
+/// Marks the node as having left the cluster, and archives its key shares. A node that has left cannot learn whether the cluster's new
+/// shares work and are backed up. So only the operator deletes the archived shares.
 ///
 /// # Errors
-/// The note cannot be written, or the keystores cannot be moved.
+/// The marker file `left-cluster` cannot be written, or the keystores cannot be moved.
 pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(), Error> {
     replace_file(&paths.data.path(names::LEFT), lock.lock_hash.to_string().as_bytes(), 0o644)?;
     if !paths.keystores.exists() {
@@ -322,7 +322,8 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// The marker file which says that no process has used the node's new key shares yet, and when they begin.
+/// The marker file that exists while no process has used the node's new key shares. The file also records the epoch after which these
+/// shares may sign.
 #[derive(Clone, Debug)]
 pub struct FirstEpoch(PathBuf);
 

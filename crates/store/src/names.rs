@@ -1,127 +1,175 @@
-//! Every file in a node's data directory, and what becomes of it. Operators and earlier releases rely on the names, so they never change.
+//! Every file in a node's data directory, and how backups, a switch of the lock and the sandbox treat that file. Operators and earlier
+//! releases rely on the names, so they never change.
 //!
-//! The numbered file names are not listed here. `cluster` makes the names of deposit files (`deposit-data.json`, `deposit-data-1eth.json`),
-//! and `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
+//! Names that contain an amount or an index are not listed here. `cluster` makes the names of deposit files (`deposit-data-1eth.json`, or
+//! plain `deposit-data.json`). `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
 
 use crate::row::{Access::*, Backup::*, Place::*, Row, Shape::*, Switch::*, Writer::*};
 
 /// Declares each name, and its row of [`TABLE`].
 macro_rules! table {
     ($($(#[$about:meta])* $visibility:vis $constant:ident = $name:literal:
-        $place:expr, $shape:expr, $writer:expr, $backup:expr, $switch:expr, $access:expr $(, damaged: $loss:literal)?;)*) => {
+        place: $place:expr, shape: $shape:expr, writer: $writer:expr, backup: $backup:ident $((since_format: $format:literal))?,
+        switch: $switch:expr, access: $access:expr $(, damaged: $loss:literal)?;)*) => {
         $($(#[$about])* $visibility const $constant: &str = $name;)*
 
         /// What a running node's directory holds.
         pub const TABLE: &[Row] = &[$(Row {
-            name: $name, place: $place, shape: $shape, writer: $writer, backup: $backup, switch: $switch, access: $access,
+            name: $name, place: $place, shape: $shape, writer: $writer, backup: $backup $(($format))?, switch: $switch, access: $access,
             loss: concat!($($loss)?),
         }),*];
     };
 }
 
-// The columns are the fields of `Row`: the file's location, whether it is a directory, who writes it, how backups treat it, how a switch of
-// the lock treats it, and what a confined node may do with it.
+// The labels are the fields of `Row`, where each value is explained. `writer: Both` means the node and the operator's commands.
+// `since_format` is the first version of the backup format that includes the file. `access` is what a sandboxed node may do with the file.
 table! {
     /// The cluster lock.
-    pub LOCK = "cluster-lock.json": Flag, File, SetUp, Built(1), Replaced, Read;
+    pub LOCK = "cluster-lock.json":
+        place: Flag, shape: File, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Read;
     /// The node's private key.
-    pub PRIVATE_KEY = "charon-enr-private-key": Flag, File, SetUp, Built(1), Stays, Read;
+    pub PRIVATE_KEY = "charon-enr-private-key":
+        place: Flag, shape: File, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Read;
     /// The directory with the keystores of the node's key shares.
-    pub KEYSTORES = "validator_keys": Flag, Directory, SetUp, Built(1), Replaced, Closed;
+    pub KEYSTORES = "validator_keys":
+        place: Flag, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Closed;
     /// The builder registrations that replace those in the lock. Charon uses the same name.
-    pub FEE_OVERRIDES = "builder_registrations_overrides.json": Flag, File, Both, Built(1), Stays, Write;
+    pub FEE_OVERRIDES = "builder_registrations_overrides.json":
+        place: Flag, shape: File, writer: Both, backup: Built(since_format: 1), switch: Stays, access: Write;
     /// The slashing ledger.
-    pub LEDGER = "slashing-ledger.sqlite": Flag, File, Both, Rebuilt, Replaced, Closed;
+    pub LEDGER = "slashing-ledger.sqlite":
+        place: Flag, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Closed;
     /// The declared signing history, which the first start imports into the ledger.
-    pub SIGNING_HISTORY = "signing-history.json": Lock, File, Both, Built(1), Replaced, Closed;
+    pub SIGNING_HISTORY = "signing-history.json":
+        place: Lock, shape: File, writer: Both, backup: Built(since_format: 1), switch: Replaced, access: Closed;
     /// Marks that the key shares were split from existing validator keys.
-    pub KEYS_SPLIT = "keys-split": Lock, File, SetUp, Copied(1), Stays, Closed;
-    /// The node's flags.
-    pub CONFIGURATION = "phalanx.toml": Lock, File, SetUp, Copied(1), Stays, Closed;
+    pub KEYS_SPLIT = "keys-split":
+        place: Lock, shape: File, writer: SetUp, backup: Copied(since_format: 1), switch: Stays, access: Closed;
+    /// The node's configuration file, with values for its command-line flags.
+    pub CONFIGURATION = "phalanx.toml":
+        place: Lock, shape: File, writer: SetUp, backup: Copied(since_format: 1), switch: Stays, access: Closed;
     /// The settings with which the node last started.
-    pub LAST_START = "last-start.toml": Lock, File, Node, Copied(1), Stays, Closed;
-    /// The directory into which a restore puts files from outside the data directory. The backed-up node's flags pointed to these files.
-    /// Each file is named after its flag.
-    pub NAMED_FILES = "named-files": Lock, Directory, SetUp, Built(1), Stays, Closed;
+    pub LAST_START = "last-start.toml":
+        place: Lock, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Stays, access: Closed;
+    /// The directory for restored files that originally lay outside the data directory. A command-line flag of the backed-up node pointed
+    /// to each such file. The restored file is named after that flag.
+    pub NAMED_FILES = "named-files":
+        place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
     /// The directory with the suggested changes of the cluster.
-    pub CHANGES = "changes": Ledger, Directory, Both, Omitted, Removed, Parts;
+    pub CHANGES = "changes":
+        place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Removed, access: Parts;
     /// The directory with the next lock and its keystores, until the node switches to them.
-    pub NEXT = ".phalanx.next": Ledger, Directory, Both, Built(2), Replaced, Closed;
+    pub NEXT = ".phalanx.next":
+        place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 2), switch: Replaced, access: Closed;
     /// The epoch at which the node's new key shares begin. The file exists until the node first starts with them.
-    pub FIRST_EPOCH = "first-epoch.json": Ledger, File, Both, Omitted, Replaced, Delete;
+    pub FIRST_EPOCH = "first-epoch.json":
+        place: Ledger, shape: File, writer: Both, backup: Omitted, switch: Replaced, access: Delete;
     /// The addresses of the operators that are new to the cluster, or whose position in the lock has changed.
-    pub PEER_ADDRESSES = "peer-addresses.json": Ledger, File, Node, Copied(1), Brought, Read,
+    pub PEER_ADDRESSES = "peer-addresses.json":
+        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Brought, access: Read,
         damaged: "the node lacks the addresses of operators that have joined";
     /// The addresses that the node has learned from its connections.
-    pub LEARNED_ADDRESSES = "learned-addresses.json": Ledger, File, Node, Omitted, Stays, Write;
+    pub LEARNED_ADDRESSES = "learned-addresses.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The directory with former locks, their ledgers and, for a time, their keystores.
-    pub FORMER_LOCKS = "former-locks": Ledger, Directory, Both, Omitted, Replaced, Parts;
+    pub FORMER_LOCKS = "former-locks":
+        place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
     /// The operators' signed reports which prove that a lock of this node was replaced.
-    pub ENDS = "lock-ends.json": Ledger, File, Both, Copied(3), Replaced, Write,
+    pub ENDS = "lock-ends.json":
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write,
         damaged: "the node cannot tell former nodes that their key shares have ended";
     /// Marks that the operator has left the cluster.
-    pub LEFT = "left-cluster": Ledger, File, Node, Omitted, Stays, Read;
+    pub LEFT = "left-cluster":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Read;
     /// The chain's constants and forks.
-    pub CHAIN = "chain.json": Ledger, File, Both, Copied(1), Stays, Read;
+    pub CHAIN = "chain.json":
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Read;
     /// Marks that the node has verified its cluster lock.
-    pub(crate) VERIFIED_LOCK = "verified-lock": Ledger, File, Node, Omitted, Brought, Write;
+    pub(crate) VERIFIED_LOCK = "verified-lock":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Brought, access: Write;
     /// Marks that the node has run confined, and says whether it last did so as root.
-    pub RAN_CONFINED = "ran-confined": Ledger, File, Node, Omitted, Stays, Closed;
-    /// Marks that the ledger began after Charon, and may still lack what Charon signed.
-    pub AFTER_CHARON = "after-charon": Ledger, File, Both, Copied(1), Stays, Delete;
+    pub RAN_CONFINED = "ran-confined":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
+    /// Marks that the node has migrated from Charon, so that the ledger may still lack what Charon signed.
+    pub AFTER_CHARON = "after-charon":
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Delete;
     /// Exists while the doppelganger check runs. That check watches the chain for another client that signs with the validators' keys.
-    pub KEYS_WATCHED = "keys-watched": Ledger, File, Both, Rebuilt, Replaced, Delete;
-    /// Marks that the node was restored from a backup, and that the precautions of its start are not over.
-    pub(crate) RESTORED = "restored": Ledger, File, Both, Rebuilt, Replaced, Delete;
-    /// The slashed validators for which the node's brake has engaged.
-    pub BRAKE = "brake.json": Ledger, File, Node, Copied(4), Stays, Write;
-    /// The slashed validators that the operator has acknowledged.
-    pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json": Ledger, File, Commands, Copied(4), Stays, Read;
+    pub KEYS_WATCHED = "keys-watched":
+        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
+    /// Marks that the node was restored from a backup, and has yet to pass the rollback check or the doppelganger check.
+    pub(crate) RESTORED = "restored":
+        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
+    /// The validators whose slashing has made the node halt signing. That halt is called the brake.
+    pub BRAKE = "brake.json":
+        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 4), switch: Stays, access: Write;
+    /// The validators whose slashing the operator has acknowledged, so that the node may sign again.
+    pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
+        place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
     /// The hash of a lock, and the time at which a restored node's operator confirmed that its key shares have not expired.
-    pub(crate) SHARES_CONFIRMED = "shares-confirmed": Ledger, File, Commands, Omitted, Stays, Delete;
+    pub(crate) SHARES_CONFIRMED = "shares-confirmed":
+        place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Delete;
     /// The public recovery keys of this node's backups.
-    pub RECOVERY_KEYS = "recovery-keys.json": Ledger, File, Commands, Built(3), Stays, Read,
+    pub RECOVERY_KEYS = "recovery-keys.json":
+        place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
         damaged: "earlier backups do not restore after the next change of the cluster";
     /// Records when the present key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
-    pub SHARES_BEGIN = "shares-begin": Ledger, File, Node, Copied(3), Replaced, Read;
+    pub SHARES_BEGIN = "shares-begin":
+        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
     /// The directory with a restored node's recovery secret. The directory also holds the parcel and the lock from `restore --parcel`, if
-    /// any. The node deletes the directory once it runs the cluster's present lock.
-    pub RECOVERY = "recovery": Ledger, Directory, Both, Built(3), Stays, Closed;
+    /// any. The node deletes the directory once the node has caught up with the cluster's newest lock.
+    pub RECOVERY = "recovery":
+        place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
     /// The directory with the parcels of this node and of its peers.
-    pub PARCELS = "parcels": Ledger, Directory, Node, Omitted, Stays, Write;
+    pub PARCELS = "parcels":
+        place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The hash of the cluster lock in the latest backup.
-    pub(crate) LAST_BACKUP = "last-backup": Ledger, File, Commands, Rebuilt, Stays, Read;
+    pub(crate) LAST_BACKUP = "last-backup":
+        place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
     /// The hashes of the locks for which the latest backup has all of this node's key shares, one per line.
-    pub(crate) BACKED_UP_SHARES = "backed-up-shares": Ledger, File, Commands, Rebuilt, Stays, Read;
+    pub(crate) BACKED_UP_SHARES = "backed-up-shares":
+        place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
     /// The watermarks of the peers' signatures that this node has seen.
-    pub PEER_WATERMARKS = "witness.json": Ledger, File, Node, Omitted, Replaced, Write;
+    pub PEER_WATERMARKS = "witness.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Replaced, access: Write;
     /// The directory with this node's partial exits that are not published yet.
-    pub EXITS = "exits": Ledger, Directory, Both, Copied(1), Replaced, Write,
+    pub EXITS = "exits":
+        place: Ledger, shape: Directory, writer: Both, backup: Copied(since_format: 1), switch: Replaced, access: Write,
         damaged: "this operator's signature of that exit is lost";
-    /// The directory with the exits that enough operators have signed, until their validators have exited.
-    pub COMPLETE_EXITS = "complete-exits": Ledger, Directory, Node, Copied(2), Stays, Write,
+    /// The directory with the exits that enough operators have signed. Each exit is kept until its validator has exited.
+    pub COMPLETE_EXITS = "complete-exits":
+        place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
         damaged: "this node does not publish that exit";
     /// The record of who has received signatures of exits.
-    pub EXIT_RECORD = "exit-record.json": Ledger, File, Both, Copied(6), Stays, Write,
+    pub EXIT_RECORD = "exit-record.json":
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands do not tell who has exit files";
-    /// The secret key with which this operator's command decrypts the other operators' signatures for exit files.
-    pub EXIT_FILES_KEY = "exit-files-key": Ledger, File, Commands, Omitted, Stays, Closed;
+    /// The secret key that decrypts the other operators' signatures, if this operator has suggested exit files. Only the command that
+    /// collects these files uses the key.
+    pub EXIT_FILES_KEY = "exit-files-key":
+        place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
-    pub(crate) SELECTIONS = "selections": Ledger, Directory, Node, Omitted, Replaced, Write;
-    /// Until when blocks may pay former fee recipients.
-    pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json": Ledger, File, Both, Copied(1), Stays, Write,
+    pub(crate) SELECTIONS = "selections":
+        place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
+    /// For each former fee recipient, the deadline until which blocks may still pay that recipient.
+    pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may refuse blocks shortly after a change of fee recipients";
     /// The builders on which the operators have agreed (Gloas).
-    pub BUILDERS = "builders.json": Ledger, File, Node, Copied(6), Stays, Write,
+    pub BUILDERS = "builders.json":
+        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "the node lacks the cluster's builders until its peers tell them";
     /// The proposer preferences that the cluster has published (Gloas).
-    pub(crate) PROPOSER_PREFERENCES = "published-preferences.json": Ledger, File, Node, Omitted, Stays, Write;
+    pub(crate) PROPOSER_PREFERENCES = "published-preferences.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// What the node has told its operator in alerts.
-    pub ALERTS = "alerts.json": Ledger, File, Node, Omitted, Stays, Write;
+    pub ALERTS = "alerts.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The history of what the validators have earned. No duty depends on it.
-    pub EARNINGS = "earnings.sqlite": Ledger, File, Node, Omitted, Stays, Write;
+    pub EARNINGS = "earnings.sqlite":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The directory with the recordings of the engine's inputs.
-    pub RECORD = "record": Ledger, Directory, Node, Omitted, Stays, Write;
+    pub RECORD = "record":
+        place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
 }
 
 // Other files that the creation of a cluster writes.
@@ -129,8 +177,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with the deposits that are still to be made. The directory exists only if the deposit files beside the lock also contain
-/// deposits that were made already.
+/// The directory with only the deposits that are still to be made. It exists if the deposit files beside the lock also contain deposits
+/// that were made already, and so must not be used as they are.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -138,22 +186,25 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 /// The directory with all that `phalanx up` needs until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// What the first operator has proposed and promised while the others join.
+/// The saved state of the first operator, while the others join a new cluster. It has the invitations, and what this operator has
+/// confirmed.
 pub const FIRST_OPERATOR: &str = "first.json";
 
-/// What an invited operator has learned and confirmed.
+/// The saved state of an invited operator, while it joins a new cluster. It has what the operator has learned and confirmed about that
+/// cluster.
 pub const INVITED_OPERATOR: &str = "invited.json";
 
-/// What a newcomer to a running cluster has learned and confirmed.
+/// The saved state of an operator that joins a running cluster. It has the suggestion to admit this operator, and whether this operator has
+/// confirmed that suggestion.
 pub const NEWCOMER: &str = "newcomer.json";
 
-/// The lock of a running cluster, as it was before the newcomer joined.
+/// The lock of a running cluster before a new operator joins. The new operator keeps this file while joining.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
 /// The file to which the operator can copy the new lock by hand, if this node has missed the end of a ceremony.
 pub const FINISHED_LOCK: &str = "finished-lock.json";
 
-/// The invitation of a newcomer that the node serves. The file is in the directory of suggestions.
+/// The invitation that the node serves to an operator who is about to join. The file is in the directory of suggestions.
 pub const INVITATION: &str = "invitation.json";
 
 /// The inputs of a key ceremony that is not over.

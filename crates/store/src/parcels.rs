@@ -80,7 +80,9 @@ impl ParcelStore {
         let path =
             self.directory.join(format!("operator{operator}-{}.json", Id(parcel.label().generation.lock)));
         fs::create_dir_all(&self.directory).map_err(|cause| Error::Write { path: path.clone(), cause })?;
-        directory::sync_directory(&self.directory.with_file_name("."))?;
+        // Syncing the parent makes a newly created directory durable.
+        let parent = self.directory.with_file_name(".");
+        directory::sync_directory(&parent)?;
         directory::replace_file(&path, &parcel.to_json(), 0o600)?;
         self.labels.insert(path, parcel.label());
         Ok(())

@@ -36,7 +36,8 @@ struct Content {
     /// lack this field.
     #[serde(default)]
     since_ns: i64,
-    /// When the file was written, in nanoseconds since genesis. Earlier releases lack this field.
+    /// The time until which the node has recorded its peers' signatures, in nanoseconds since genesis. This is the time at which the file
+    /// was written. Earlier releases lack this field.
     #[serde(default)]
     until_ns: i64,
     /// For each peer, the time since which its messages have arrived at this node without a gap. Earlier releases lack this field.

@@ -31,8 +31,8 @@ fn key(validator: u8) -> GroupKey {
     GroupKey(PublicKeyBytes([validator; 48]))
 }
 
-/// A node's set for two validators.
-fn set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
+/// Returns one node's partial signatures of a duty, for two validators.
+fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
     let share = ShareIndex::new(peer + 1).expect("not zero");
     let partial = |validator: u8| {
         let signature = SignatureBytes([16 * peer + validator; 96]);
@@ -41,19 +41,21 @@ fn set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> Parti
     PartialSet { duty, partials: [1, 2].map(partial).into() }
 }
 
-/// The sets of a node's selection proofs for a duty. None for kinds that have none.
+/// Returns one node's partial selection proofs for a duty. The list is empty if this kind of duty has no selection proofs.
 fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     let slot = duty.slot;
     match duty.kind {
         DutyKind::PrepareAggregator => {
-            vec![set(duty, peer, |validator| Signed::CommitteeSelection { slot, validator })]
+            vec![partial_set(duty, peer, |validator| Signed::CommitteeSelection { slot, validator })]
         }
         DutyKind::PrepareSyncContribution => {
-            let data = [0, 3].map(|part| SyncAggregatorSelectionData {
+            let first_and_last_subcommittee = [0, 3];
+            let data = first_and_last_subcommittee.map(|index| SyncAggregatorSelectionData {
                 slot,
-                subcommittee_index: SubcommitteeIndex(part),
+                subcommittee_index: SubcommitteeIndex(index),
             });
-            data.map(|data| set(duty, peer, |validator| Signed::SyncSelection { data, validator })).into()
+            data.map(|data| partial_set(duty, peer, |validator| Signed::SyncSelection { data, validator }))
+                .into()
         }
         DutyKind::Proposer
         | DutyKind::Attester
@@ -124,17 +126,20 @@ fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
 }
 
 #[test]
-fn exits_of_every_validator_and_epoch_come_back_until_that_very_one_is_published() {
+fn each_stored_exit_survives_restarts_until_it_is_deleted() {
     let place = tempfile::tempdir().expect("a directory");
     let restarted = || ExitStore::partial(&DataDirectory::at(place.path()));
     let mut stored = Vec::new();
     for epoch in [Epoch(1), Epoch(11)] {
-        let message = |validator_index| VoluntaryExit { epoch, validator_index };
-        let set =
-            set(Duty::new(spec().first_slot(epoch), DutyKind::Exit), 0, |index| Signed::Exit(message(index)));
+        let exit_of = |validator_index| VoluntaryExit { epoch, validator_index };
+        let set = partial_set(Duty::new(spec().first_slot(epoch), DutyKind::Exit), 0, |index| {
+            Signed::Exit(exit_of(index))
+        });
         restarted().store(&set);
         for (key, partial) in set.partials {
-            let message = message(ValidatorIndex(key.0.0[0].into()));
+            // Every byte of a test key is the validator's index.
+            let GroupKey(PublicKeyBytes(key_bytes)) = key;
+            let message = exit_of(ValidatorIndex(key_bytes[0].into()));
             stored.push((key, SignedVoluntaryExit { message, signature: partial.signature }));
         }
     }

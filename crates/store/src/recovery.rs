@@ -1,5 +1,5 @@
-//! The files that let an old backup restore a node after the cluster has changed: the recovery keys, and the epoch at which the present key
-//! shares began.
+//! Two files make an old backup usable after the cluster has changed. One has the public recovery keys. The other has the epoch at which
+//! the present key shares began.
 
 use change::parcel::Generation;
 pub use change::parcel::{RecoveryKey, RecoveryKeys};
@@ -17,7 +17,7 @@ pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
 }
 
-/// Stores the keys of the node's backups.
+/// Stores the public recovery keys of the node's backups.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -31,15 +31,17 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the generation of `lock`, using the node's record of when its present key shares began.
+/// Returns the place of `lock` in the sequence of its cluster's locks. That place follows from the node's record of when its present key
+/// shares began.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Returns the generation of `lock`, given the content of the file [`names::SHARES_BEGIN`].
+/// Returns the place of `lock` in the sequence of its cluster's locks. `content` is the content of the file [`names::SHARES_BEGIN`].
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
-    // The file has the hash of key shares, followed by the last epoch of the previous shares. A file about other shares is ignored.
+    // The file has the hash of the key shares that took over, followed by the last epoch of the previous shares. The file is ignored unless
+    // that hash is of the shares of `lock`.
     let text = String::from_utf8_lossy(content);
     let after_hash = text.strip_prefix(&lock.shares_hash().to_string());
     let last_old_epoch = after_hash.and_then(|number| number.trim().parse().ok());

@@ -25,7 +25,7 @@ pub struct Row {
 /// Where a file lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// At the path that the file's own flag gives, by default beside the cluster lock.
+    /// At the path that a command-line flag gives, by default beside the cluster lock.
     Flag,
     /// Beside the cluster lock, whose directory may be read-only.
     Lock,
@@ -52,7 +52,7 @@ pub enum Writer {
     Node,
     /// The operator's commands.
     Commands,
-    /// The node and the commands.
+    /// Both the node and the operator's commands write the file.
     Both,
 }
 
@@ -61,7 +61,7 @@ pub enum Writer {
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
     Omitted,
-    /// The file is copied unchanged, if it exists.
+    /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
     Copied(u64),
     /// The backup has special code for this file, and does not simply copy it. The number is the first version of the backup format that
     /// includes the file.
@@ -79,7 +79,8 @@ pub enum Switch {
     Brought,
     /// The file is deleted.
     Removed,
-    /// A step of `LockRotation::switch` may write or replace the file.
+    /// `LockRotation::switch` has a special step for this file. Depending on the change, that step replaces the file, writes it or leaves
+    /// it alone.
     Replaced,
 }
 
@@ -94,6 +95,6 @@ pub enum Access {
     Delete,
     /// The node may read, write and delete the file.
     Write,
-    /// The entry is a directory whose files have different access rights.
+    /// The entry is a directory, and each of its parts has its own access rights.
     Parts,
 }

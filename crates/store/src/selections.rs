@@ -1,11 +1,11 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! Peers send their selection proofs once an epoch, and some never repeat them. Without stored proofs, a restarted node would not know
-//! which validators aggregate until the next epoch. That is all that a lost or damaged file costs, so nothing waits for the disk. The
+//! Peers send their selection proofs once an epoch, and some never repeat them. Without stored proofs, a restarted node would need until
+//! the next epoch to learn which validators aggregate. That is all that a lost or damaged file costs, so nothing waits for the disk. The
 //! engine verifies stored proofs as it does those from peers.
 //!
-//! A peer cannot fill the disk or cause a deletion: only sets that the engine has accepted are stored, and only the clock decides
-//! which files are outdated.
+//! A peer cannot fill the disk or cause a deletion. Only proofs that the engine has accepted are stored, and only the clock decides which
+//! files are outdated.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -131,7 +131,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 
 /// Appends the queued sets to their files until the store is dropped. A set is skipped if its file would grow beyond `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // Each open file has its size, which includes the lines that were skipped.
+    // Each open file comes with a byte count. The count also includes skipped lines, so it can exceed the file's real size.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {

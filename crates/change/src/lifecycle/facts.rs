@@ -59,7 +59,7 @@ pub type Exit = (GroupKey, VoluntaryExit);
 /// The contents of the two files of the brake, which halts signing after a slashing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredBrake {
-    /// The validators for which the brake has engaged.
+    /// The validators whose slashing has made the node halt signing.
     pub slashed: BTreeSet<ValidatorIndex>,
     /// The validators whose slashing the operator has acknowledged.
     pub acknowledged: BTreeSet<ValidatorIndex>,
@@ -76,7 +76,7 @@ pub struct Disk {
     pub promised: Option<Epoch>,
     /// Whether the ceremony is over for all operators. Until then, the peers may still need messages from this node.
     pub is_ceremony_over: bool,
-    /// When the operator has confirmed the restored key shares, in Unix seconds.
+    /// The time at which the operator confirmed that the restored key shares are valid, in Unix seconds.
     pub confirmed_at: Option<u64>,
     /// Whether the latest backup has all key shares of the present lock.
     pub has_backup: bool,
@@ -101,7 +101,7 @@ pub struct Disk {
 /// What this node knows about an operator's node. Most fields are that node's own unverified reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operator {
-    /// Whether the node is connected.
+    /// Whether the operator's node is connected to the local node.
     pub is_connected: bool,
     /// The key shares that the operator's node has announced, if they differ from the local node's shares.
     pub other_shares: Option<SharesTag>,

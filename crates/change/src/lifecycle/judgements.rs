@@ -9,7 +9,8 @@ use qbft::PeerIndex;
 /// How many seconds an operator's confirmation of restored key shares stays valid. It expires because the cluster may change later.
 pub const CONFIRMATION_S: u64 = 86_400;
 
-/// For how many epochs former key shares are kept at least: about a day, in which operators notice what a switch has broken.
+/// The minimum number of epochs for which former key shares are kept. This gives operators about a day to notice problems with the new
+/// shares.
 pub const KEPT_EPOCHS: u64 = 256;
 
 /// For how many slots two nodes may run different locks without a warning. Nodes do not restart at the same moment, and reports take time.
@@ -27,7 +28,7 @@ pub enum PeerLock {
     Other,
     /// A lock with key shares that this node has had before. The peer is behind.
     FormerShares,
-    /// A lock with key shares that this node has never had. They may have replaced this node's.
+    /// A lock with key shares that this node has never had. These shares may have replaced this node's shares.
     OtherShares,
 }
 
@@ -45,13 +46,14 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether the locks have differed for longer than a switch can explain. One of the two nodes then lacks key shares, and receives no
-    /// suggestions.
+    /// Whether the locks have differed for longer than a switch can explain. One of the two nodes has then missed a change. That node lacks
+    /// the new lock's key shares, and receives no suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
         }
-        // A peer whose release does not report its next lock gets the benefit of the doubt.
+        // A switch is pending if either node is about to switch to the other's lock. A peer whose release does not report its next lock
+        // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
         let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
             // The nodes switch to a lock with more validators one after the other, which takes several epochs.
@@ -70,9 +72,13 @@ impl Comparison {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
-    /// for its shares. Only in this state can the doppelganger check end because the chain shows no attestations.
+    /// for its shares.
+    ///
+    /// An epoch without attestations on the chain counts towards passing the doppelganger check only in this state.
     Confirmed,
-    /// These operators have not confirmed the shares, and may know of newer shares. The list is empty in a cluster of one operator.
+    /// The shares are not confirmed. The listed operators may know of newer shares.
+    ///
+    /// A cluster of one operator has no peers to list. There, only the operator's own confirmation ends this state.
     Unconfirmed(Vec<PeerIndex>),
     /// These operators, more than f, report other key shares.
     Replaced(Vec<PeerIndex>),
@@ -81,10 +87,11 @@ pub enum RestoredShares {
 impl RestoredShares {
     /// Judges restored key shares by the locks of all other operators, and by this operator's own confirmation. Times are Unix seconds.
     ///
-    /// A threshold of peers is not enough to confirm the shares. Several outdated nodes could reach only each other, and confirm each
-    /// other's shares. So all peers must confirm.
+    /// All peers must confirm the shares. A threshold is not enough, because outdated nodes that are cut off from the rest would confirm
+    /// each other's shares.
     ///
-    /// The ledgers of `peers_with_last_epoch` make the shares expire. Such a peer does not confirm the shares.
+    /// `peers_with_last_epoch` are the peers whose ledgers have a last epoch for these shares. A ceremony has set that epoch, and may have
+    /// made newer shares. So such a peer does not confirm the shares.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -114,7 +121,7 @@ impl RestoredShares {
     }
 }
 
-/// What is known of an operator's shares of the present lock.
+/// An operator as a holder of the present lock's key shares. The fields tell whether its shares work and are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
     /// The lock that the operator's node runs.
@@ -127,14 +134,14 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// What an operator has yet to show before the former key shares may be deleted.
+/// The evidence that is still missing from an operator, before the former key shares may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
-    /// The operator's node is not known to run the present lock.
+    /// Evidence is missing that the operator's node runs the present lock.
     Lock,
-    /// The operator is not known to have a backup.
+    /// Evidence is missing that the operator has a backup.
     Backup,
-    /// The operator's node is not known to sign.
+    /// Evidence is missing that the operator's node signs.
     Signatures,
 }
 
@@ -170,8 +177,8 @@ impl Retention {
     /// Decides whether to delete former key shares that could sign until `last_epoch`. `holders` has every operator of the present lock,
     /// including this node's operator.
     ///
-    /// Every operator must report working shares and a backup. A threshold of reports would not be enough, because up to f reports may be
-    /// false.
+    /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup. Up to f reports
+    /// may be false. So after only a threshold of reports, fewer than a threshold of new shares might really exist.
     pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {

@@ -42,16 +42,18 @@ pub enum SharesState {
 /// What the operator has to do about the state of the node's key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Copy the new lock from an operator who has it. If no operator has the lock, all operators abandon the change.
+    /// The operator has to settle an unfinished ceremony. If another operator has the new lock, the operator copies that lock. Otherwise
+    /// all operators abandon the change.
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
-    /// Run the node of the new lock. If no new lock exists, remove the last epoch from the ledger, so that the old shares do not expire.
+    /// If `phalanx edit` has made a new lock, the operator starts a second node with that lock. If no new lock exists, the operator removes
+    /// the last epoch from the ledger, so that the old shares do not expire.
     RunNewNode,
     /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// Find out from the other operators which side has the newer key shares. An operator with older shares stops its node and restores a
-    /// backup.
+    /// The operator asks the other operators whether this node or its peers have the newer key shares. Whoever has the older shares stops
+    /// its node and restores a backup.
     AskPeers,
 }
 
@@ -64,7 +66,7 @@ pub struct SharesFacts<'a> {
     pub promised: Option<Epoch>,
     /// The epoch after which the node's next key shares take over, if the node has such shares.
     pub handover: Option<Epoch>,
-    /// The last epoch, if the board shows that the cluster goes on without this operator.
+    /// The last epoch of this operator's key shares, if a completed suggestion has removed this operator from the cluster.
     pub leaves_after: Option<Epoch>,
     /// The proofs that locks of this node were replaced.
     pub ends: &'a Ends,
@@ -91,7 +93,8 @@ impl SharesState {
             }
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
-        // The ledger has stored a last epoch, but no new key shares are known to exist.
+        // The ledger has stored a last epoch, but no new key shares are known to exist. Either this node's ceremony has set that epoch, or
+        // it comes from elsewhere: from `phalanx edit` or from a restored ledger.
         if let Some(last) = facts.promised {
             return if is_in_ceremony {
                 SharesState::Promised(last)

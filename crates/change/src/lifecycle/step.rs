@@ -16,27 +16,30 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// When the next step is due even if no input changes.
     pub wake: Option<Time>,
-    /// Whether the restored key shares may have been replaced. While this is true, the doppelganger check counts no epoch as quiet.
+    /// Whether the restored key shares may have been replaced. While this is true, an epoch without attestations does not count towards
+    /// passing the doppelganger check.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
 }
 
-/// What a node has to do. Each step returns an action again until the facts show its result, so a failed action is retried. The exceptions
-/// say that they are not repeated.
+/// What a node has to do.
+///
+/// Most actions are returned by every step until the facts show their result, so a failed action is retried. Some variants are documented
+/// as "not retried". These are returned only once for each occasion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Work on key shares, a secret or the slashing ledger.
+    /// An action that touches key shares, the recovery secret or the slashing ledger.
     Keys(KeyAction),
-    /// Tell the engine to stop (`true`) or to resume (`false`) signing attestations and blocks. The engine stops while more than f peers
-    /// announce unknown key shares. This action is not repeated.
+    /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
+    /// blocks. This action is sent when the value changes, and is not retried.
     PassContradiction(bool),
-    /// Give the engine of a restored node the peers that may know of newer key shares. The engine does not take attestations of these peers
-    /// as evidence that the restored shares are valid. This action is not repeated.
+    /// Tell the engine that these peers may know of newer key shares than the restored ones. Attestations of these peers are then no
+    /// evidence that the restored shares are valid. This action is sent when the set changes, and is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
-    /// Ask the peers whether they can sign. This action is not repeated.
+    /// Ask the peers whether they can sign. This action is sent once for each turn to restart, and is not retried.
     AskPeers,
     /// Stop, and start again with the same lock.
     Restart,
@@ -44,27 +47,28 @@ pub enum Action {
     SweepParcels,
     /// Add these slashed validators to the brake's file.
     StoreBrake(BTreeSet<ValidatorIndex>),
-    /// Give the engine the stored lists of slashed and of acknowledged validators. The engine halts signing until the operator has
-    /// acknowledged every slashed validator. This action is not repeated.
+    /// Give the engine the stored lists of slashed validators and of acknowledged slashings. The engine halts signing until the operator
+    /// has acknowledged every slashing. This action is sent when a list changes, and is not retried.
     PassBrake(StoredBrake),
 }
 
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse everything after this epoch. This action is not repeated.
+    /// Make the ledger refuse everything after this epoch. This action is sent when the epoch changes, and is not retried.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
-    /// Seal the shares of the lock with this hash for these recovery keys.
+    /// Make a parcel, which is an encrypted backup of key shares. The fields are the hash of the shares' lock, and the recovery keys for
+    /// which to encrypt.
     Seal(Root, Vec<String>),
     /// Delete the former key shares.
     DeleteFormer,
-    /// Delete the recovery secret. A stolen disk must not open later parcels.
+    /// Delete the restored backup's recovery secret. Otherwise a thief of the disk could decrypt the parcels of future key shares.
     ForgetSecret,
     /// Stop, and start with the next lock.
     Switch,
-    /// Put the key shares away, and stop for good.
+    /// Archive the key shares, and stop for good.
     Leave,
 }
 
@@ -81,11 +85,13 @@ pub struct Findings {
     pub restored: Option<RestoredShares>,
     /// Whether peers have reported newer key shares for some seconds. The delay allows for nodes that switch at slightly different moments.
     pub are_shares_replaced: bool,
-    /// Whether the former key shares may be deleted. `None` if the node has none, or does not know their age.
+    /// Whether the former key shares may be deleted. `None` if the node has none. Also `None` if their last epoch is unknown, because their
+    /// minimum retention counts from that epoch.
     pub retention: Option<Retention>,
     /// The upcoming switch, restart or departure of this node, if there is one.
     pub waiting: Option<Waiting>,
-    /// Whether pending exits will be lost with the old key shares, because the new threshold is lower.
+    /// Whether pending exits will be lost at the switch. The new key shares do not sign these exits if the threshold falls, because fewer
+    /// operators than before could then complete an exit.
     pub loses_exits: bool,
 }
 

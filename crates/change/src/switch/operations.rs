@@ -5,7 +5,7 @@
 
 use eth::Epoch;
 
-/// What the operations of a switch depend on.
+/// The facts from which [`Plan::operations`] derives the file operations of a switch to the next lock.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Whether an earlier attempt has come as far as [`Operation::MarkSwitching`].
@@ -25,10 +25,12 @@ pub struct Plan {
 pub enum Operation {
     /// Archive the next lock's directory without switching to that lock.
     PutNextAway,
-    /// Decide which pending exits survive the switch. The new shares have signed copies of these exits. A copy is kept if exits are carried
-    /// over and the original is still pending. All other copies are deleted.
+    /// Decide which pending exits survive the switch.
+    ///
+    /// Before the switch, the node signs each pending exit again with its new key shares. Such a copy is kept if `are_carried` is true and
+    /// the original exit is still pending. All other copies are deleted.
     SelectExits {
-        /// Whether the new key shares take over the pending exits at all.
+        /// Whether any pending exit may survive. This is false if the new lock has a lower threshold.
         are_carried: bool,
     },
     /// Note that the switch has to be finished before the node runs.
@@ -37,7 +39,7 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Write the file with the proofs that locks were replaced. The file lists the old lock, which becomes a former lock.
+    /// Write the file of *ends*. An end is a proof that a lock was replaced. The file lists the old lock, which becomes a former lock.
     StoreEnds {
         /// If true, the node first adds its own signed report that the old lock was replaced.
         reports: bool,
@@ -54,9 +56,11 @@ pub enum Operation {
     NoteBegin(Epoch),
     /// Write the marker which says that no process has used the new shares yet. The field is the last epoch of the old shares.
     NoteUnused(Epoch),
-    /// Declare the signing history from which the next start makes or extends the ledger.
+    /// Put the next lock's signing history file in place. When the node next starts, it imports that file into a new or the existing
+    /// ledger.
     DeclareHistory,
-    /// Carry the peers' watermarks and addresses over, and delete the suggestions.
+    /// Update the remaining files for the next lock: renumber the peers' watermarks, move the new peer addresses into place, and delete the
+    /// suggestions.
     CarryNotes,
     /// Put the next lock in the place of the present one.
     ReplaceLock,
@@ -69,15 +73,17 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // The next lock only adds validators, but another change has replaced its key shares meanwhile. The ledger then has a last epoch,
-        // and such a ledger can be opened only with its present lock. So the next lock is archived unused.
-        if self.last_epoch.is_none() && self.have_shares_ended && !self.has_begun {
+        // The next lock only adds validators, so it keeps the present key shares. But another change has replaced these shares meanwhile,
+        // and the ledger has stored their last epoch. Such a ledger refuses to open with any other lock than the present one. So the next
+        // lock is archived unused.
+        let only_adds_validators = self.last_epoch.is_none();
+        if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // This step compares the new shares' exits with the old shares' exits. A later step deletes the old exits, and a repeated
-            // comparison would then take every exit for dropped. So only the first attempt selects exits.
+            // `SelectExits` keeps a new exit only if the old shares' exit still exists. A later step deletes the old exits, so a repeated
+            // selection would delete all new exits too. Therefore only the first attempt selects exits.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
@@ -91,7 +97,7 @@ impl Plan {
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {
             operations.extend([ArchiveLedger, ReplaceSignatures, NoteBegin(last)]);
-            // Another machine may have signed with recovered shares.
+            // Recovered shares are not marked as unused, because another machine may have signed with them.
             if !self.is_recovered {
                 operations.push(NoteUnused(last));
             }

@@ -1,6 +1,6 @@
 //! The gate: all rules that decide whether this node signs. A signature is checked three times.
 //!
-//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked for a decided attestation or block. No other code asks the ledger.
+//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked to permit a decided attestation or block. No other code asks it.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
@@ -18,8 +18,8 @@ use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{Duty, DutyKind, Notice, Output, Reason, Signed};
 
-/// The gate's verdict on a request for a permit.
-enum Passage {
+/// Whether the engine may ask the slashing ledger for permission to sign a decided attestation or block.
+enum RequestVerdict {
     /// The request goes to the ledger, which decides.
     Open,
     /// The request waits, and is checked again when the reason may be gone.
@@ -36,15 +36,15 @@ impl Engine {
         let mut request = permit::request(duty, content, self.window.spec());
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
         match self.judge_request(duty, &request.items, out) {
-            Passage::Open => {
+            RequestVerdict::Open => {
                 self.note_permit_asked(duty);
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Asked);
                 out.push(Output::Permit { duty, request });
             }
-            Passage::Wait(reason) => {
+            RequestVerdict::Wait(reason) => {
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Withheld(reason))
             }
-            Passage::Closed(refused) => {
+            RequestVerdict::Closed(refused) => {
                 out.extend(signing_refused(duty, &refused));
                 self.duties.state(duty).phase =
                     Phase::Decided(PermitStatus::Denied(refused.into_iter().collect()));
@@ -54,27 +54,30 @@ impl Engine {
     }
 
     /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
-    fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> Passage {
+    fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
-            return Passage::Wait(reason);
+            return RequestVerdict::Wait(reason);
         }
-        // A check of the source is retried when the beacon nodes report checkpoints, so it does not set `has_withheld`.
+        // `has_withheld` triggers a retry when the node may sign again. A request that waits for its source does not set the flag, because
+        // that request is retried when the beacon nodes report checkpoints.
         if let Some(reason) = self.check_source(duty, out) {
-            return Passage::Wait(reason);
+            return RequestVerdict::Wait(reason);
         }
         if let Err(reason) = self.rollback.allows(items) {
             self.has_withheld = true;
-            return Passage::Wait(reason);
+            return RequestVerdict::Wait(reason);
         }
-        let Some(doppelganger_check) = &self.doppelganger else { return Passage::Open };
+        let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
         if doppelganger_check.is_restored {
-            // A restored node's check usually ends when the peers sign this very duty. The node can then still sign the duty in time, so
-            // the request waits.
+            // A restored node's doppelganger check usually ends when the peers sign this very duty. The node can then still sign the duty
+            // in time, so the request waits. The reported reason is the same as for the rollback check.
             self.has_withheld = true;
-            return Passage::Wait(Reason::LedgerUnwitnessed);
+            return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
-        Passage::Closed(items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect())
+        RequestVerdict::Closed(
+            items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
+        )
     }
 
     /// Returns why this node signs no attestation and no block at all, whatever its ledger has permitted.
@@ -83,13 +86,16 @@ impl Engine {
             return Some(Reason::Brake);
         }
         if self.are_shares_contradicted {
+            // More than f peers announce other key shares, so this node's shares may have expired.
             return Some(Reason::SharesExpired);
         }
         None
     }
 
-    /// Halts or resumes the signing of attestations and blocks. The key shares are contradicted while more than f peers announce other
-    /// shares. When signing resumes, the withheld requests are retried.
+    /// Halts or resumes the signing of attestations and blocks.
+    ///
+    /// Pass true while more than f peers announce other key shares than this node has. Signing then halts, because these shares may have
+    /// replaced this node's shares. When signing resumes, the withheld requests are retried.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -100,8 +106,9 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source, or have not confirmed it.
     /// In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// This applies only if the threshold is above the quorum. A quorum can then decide without this node. So the higher threshold protects
-    /// against a wrong source only if each signer checks the source itself.
+    /// The check applies only if the threshold is above the quorum. A quorum is enough to decide, so this node may never have checked the
+    /// decided source. The additional signers that the threshold demands protect against a wrong source only if each checks the source
+    /// itself.
     fn check_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -112,6 +119,7 @@ impl Engine {
         if let Some(confirmed) = local.confirmed(epoch, self.now) {
             self.beacon.disputes_source = confirmed.source != source;
         } else if !local.has_no_opinion(epoch, self.now) {
+            // The beacon nodes have an opinion on the checkpoints, but have not confirmed them.
             self.survey(duty.slot.min(self.slot_at(self.now)), out);
             return Some(Reason::CheckpointsUnconfirmed);
         }
@@ -128,12 +136,13 @@ impl Engine {
         }
     }
 
-    /// Handles the ledger's response to a request for a permit, and answers the validator client's waiting requests.
-    pub(super) fn permitted(&mut self, duty: Duty, permit: Result<Permit, Refusal>, out: &mut Vec<Output>) {
+    /// Handles the ledger's response to a request for a permit, which may be a refusal. Then answers the validator client's waiting
+    /// requests.
+    pub(super) fn permitted(&mut self, duty: Duty, response: Result<Permit, Refusal>, out: &mut Vec<Output>) {
         if !matches!(self.permit(duty), Some(PermitStatus::Asked)) {
             return;
         }
-        match &permit {
+        match &response {
             Ok(permit) => out.extend(signing_refused(duty, permit.refused())),
             Err(refusal) => {
                 out.push(Output::Notice(Notice::SigningRefused {
@@ -143,12 +152,13 @@ impl Engine {
                 }));
             }
         }
-        if permit.is_ok() {
+        if response.is_ok() {
             self.note_time(duty, |times| &mut times.permitted);
         }
-        let outdated = permit.as_ref().map(|permit| self.outdated(permit)).unwrap_or_default();
-        let mut status = PermitStatus::from_permit(permit, self.now, self.window.answer_by(duty));
-        status.revoke(&outdated);
+        // Another process of this node may have signed for some of the validators. Their part of the permit is revoked at once.
+        let conflicting_keys = response.as_ref().map(|permit| self.outdated(permit)).unwrap_or_default();
+        let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
+        status.revoke(&conflicting_keys);
         self.duties.state(duty).phase = Phase::Decided(status);
         self.answer_held(duty, out);
     }
@@ -177,8 +187,8 @@ impl Engine {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes those permits of these validators that may conflict with a signature of another process of this node. All other permits stay
-    /// valid.
+    /// Revokes a permit if its message may conflict with what another process of this node has signed. Only the validators in `keys` are
+    /// checked. All other permits stay valid.
     pub(super) fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {
@@ -215,7 +225,7 @@ impl Engine {
         !self.rollback.conflicts_with_other_process(key, message)
     }
 
-    /// Returns why attestations of the current epoch may not be signed, or `None` if they may.
+    /// Returns the reason for which this node withholds attestations of the current epoch. Returns `None` if the node may sign them.
     pub fn withholds(&self) -> Option<Reason> {
         let current_epoch = self.window.spec().epoch_of(self.window.slot_at(self.now));
         self.halt_reason().or_else(|| self.rollback.withholding_reason(current_epoch))

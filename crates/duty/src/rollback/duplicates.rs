@@ -28,7 +28,10 @@ struct Process {
     id: InstanceId,
     /// When the latest query of this process arrived.
     last: Time,
-    /// The span in which this process has provably run: from the first to the last timestamp that its queries have repeated.
+    /// The span in which the peer's process has provably run.
+    ///
+    /// The local node puts a timestamp into each reply, and only a running process can repeat that timestamp in its next query. The span
+    /// reaches from the first to the last repeated timestamp.
     running_span: Option<(Time, Time)>,
 }
 

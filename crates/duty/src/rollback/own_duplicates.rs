@@ -61,11 +61,14 @@ impl OwnDuplicates {
     pub(crate) fn update(&mut self, now: Time) -> Option<DuplicateStatus> {
         let timeout_ns = self.timeout_ns;
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
+        // Of two processes, the older one sorts first.
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // A peer that restarts forgets the older process. That peer needs up to a slot to hear from both processes and report again. So
-            // this process signs nothing for one slot after the latest report. The timeout of a report is two slots.
+            // The reports may vanish although the older process still runs, because a peer that restarts forgets that process. Such a peer
+            // needs up to a slot to report again. So this process stays silent for one slot after the latest report, even if the reports
+            // are withdrawn.
+            // The timeout of a report is two slots.
             let slot_ns = timeout_ns / 2;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

@@ -7,14 +7,17 @@
 //!
 //! A claim may be false. One peer alone can raise the floors of the target epoch and the block slot, but only up to what an earlier process
 //! of this node can have signed. Such a lie costs at most the duties of the epoch in which the node started. Any higher floor needs f + 1
-//! peers, of which one is honest. So does any floor of the source epoch, because a false source would block attestations until that epoch
-//! is finalized.
+//! peers, of which one is honest.
+//!
+//! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
+//! attestations until the chain finalizes that epoch.
 //!
 //! The peers may also have missed signatures. All such signatures are older than a known moment: the start of this process, or the time
 //! since which an honest peer has received all of this node's messages. [`FormerSignatures`] gives the highest epoch and slot that can have
 //! been signed by that moment. The node signs only later epochs and slots.
 
 mod clearance;
+mod floor_write;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +28,7 @@ use qbft::{PeerIndex, Time};
 use slashing::{AttestationEpochs, Behind, FormerSignatures, Watermark};
 
 pub(crate) use self::clearance::{ChainTime, Clearance};
+use self::floor_write::FloorWrite;
 pub use self::status::{StartCheck, TrustReason};
 use super::Watermarks;
 use crate::clocks::{self, Clocks};
@@ -51,22 +55,24 @@ pub(crate) struct Trust {
     /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
     /// again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// Since when each peer has been running and recording signatures. Peers whose clocks disagree with the local clock are left out.
+    /// For each peer, the time since which it has been running and listening for this node's signatures. A peer is left out if its clock
+    /// disagrees with the local clock.
     listening_since: BTreeMap<PeerIndex, Time>,
-    /// Since when each peer has received this node's messages without a gap. Peers with an older release are left out.
+    /// For each peer, the time since which it has received this node's messages without a gap. Peers with an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
     /// The peers' claims cover every signature that this node has made after this time. The value stays valid if a peer restarts or changes
     /// its reply later.
     covered_since: Option<Time>,
-    /// The latest time at which another process of this node can have signed. A single peer's claim is believed only up to this time.
+    /// The latest time at which another process of this node can have signed. A single peer cannot raise a floor above the epochs and slots
+    /// that could be signed by this time.
     ///
-    /// `None` means that the time has yet to be read from the local clock. That waits until the peers' clocks agree with the local clock. A
-    /// slow clock would give too early a time, and true claims would not be believed.
+    /// The value is `None` until it is read from the local clock. The clock is read only once the peers' clocks agree with it. A slow clock
+    /// would give too early a time, and true claims would not be believed.
     others_signed_until: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. The claim may be true, so the peers' claims
-    /// are then not enough to trust the ledger.
+    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. Such a claim raises no floor, but it may be
+    /// true. The ledger would then lack an attestation, so the peers' claims are not enough to trust the ledger.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -75,20 +81,7 @@ pub(crate) struct Trust {
     floor_write: FloorWrite,
 }
 
-/// The state of the write that raises the ledger's floors. A floor is the limit at or below which the ledger refuses to sign.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FloorWrite {
-    /// No write is needed.
-    Done,
-    /// A write has to begin at this time.
-    Due(Time),
-    /// The ledger is writing.
-    UnderWay,
-    /// The floors are being raised, and must be raised again because more became known meanwhile.
-    UnderWayAgain,
-}
-
-/// The result of raising the ledger's floors.
+/// What the peers' claims have revealed: signatures of this node that its ledger lacked.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     /// The validators for which peers have seen signatures that the ledger lacked.
@@ -180,7 +173,10 @@ impl Trust {
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // The peer sees a signature only if the peer is recording and this node's messages arrive. So the later time counts.
         let listening_since = *self.listening_since.get(peer)?;
-        let Some(&linked_since) = self.linked_since.get(peer) else { return Some(listening_since) };
+        let Some(&linked_since) = self.linked_since.get(peer) else {
+            // An older release does not report gaps in the messages, so only its recording time is available.
+            return Some(listening_since);
+        };
         Some(listening_since.max(linked_since))
     }
 
@@ -221,7 +217,7 @@ impl Trust {
             }
         }
         if !stored_claim.is_empty() {
-            self.schedule_raising(now);
+            self.floor_write.schedule(now);
         }
         self.unsupported.remove(&peer);
         self.claims.insert(peer, stored_claim);
@@ -247,24 +243,27 @@ impl Trust {
         self.covered_since = None;
     }
 
-    /// Distrusts the ledger again, as if the node had started now.
+    /// Distrusts the ledger again, and restarts the check as if the node had started now.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
+        // As at a start, another process may have signed until now.
         self.note_other_process();
         self.reason = None;
         self.lost_bound = None;
+        // A dispute concerns the old claims, which were just forgotten.
         self.is_disputed = false;
         self.began = now;
     }
 
     /// Advances the rollback check. Returns the reason for trusting the ledger if this call has made the ledger trusted.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // The clock is checked even while the ledger is trusted. If a peer disputes the ledger later, the limits on signing then count from
-        // the first confirmation of the clock, and not from the dispute.
+        // `confirmed_at` also records when the clock is first confirmed, so it is called even while the ledger is trusted. A peer may
+        // dispute the ledger later. The limits on signing then count from that first confirmation, and not from the dispute.
         let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
         if self.is_trusted() {
             return None;
         }
+        // The peers' claims cover all signatures since this time. An earlier value stays valid.
         self.covered_since = earliest(self.covered_since, self.peers_vouch_since(now, window));
         let Some(lost_until) = self.latest_time_of_lost_signature(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
@@ -274,7 +273,7 @@ impl Trust {
         if lost_until >= window.slot_start(Slot(0)) {
             let lost_bound = former_signatures(lost_until, window);
             let current_slot = window.slot_at(now);
-            // The ledger is trusted only two epochs after the last signature that it may have lost.
+            // The ledger is not trusted until two epochs have passed since the last signature that it may have lost.
             let must_wait = now < after(lost_until, 2 * window.epoch_ns());
             // Attestations are accepted for an epoch, so a target in the previous epoch still matters.
             let is_target_recent = lost_bound.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
@@ -309,10 +308,11 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        // Later signatures are in the peers' claims. But disputed claims prove nothing.
+        // The peers' claims have every signature that was made after `covered_since`. But disputed claims prove nothing.
         let limit_from_claims = if self.is_disputed { None } else { self.covered_since };
-        // Later signatures come from this process, and so are in the ledger.
+        // Even disputed claims show that the peers could report a former process that still runs.
         let have_peers_vouched = self.covered_since.is_some();
+        // Once the former process has ended, all signatures come from this process, and so are in the ledger.
         let limit_from_start =
             clock_confirmed_at.and_then(|at| self.previous_process_end(have_peers_vouched, at, now, window));
         earliest(limit_from_claims, limit_from_start)
@@ -323,7 +323,7 @@ impl Trust {
         let raised = self.common_floor.raised_to(floor);
         if raised != self.common_floor {
             self.common_floor = raised;
-            self.schedule_raising(now);
+            self.floor_write.schedule(now);
         }
     }
 
@@ -340,56 +340,62 @@ impl Trust {
         };
         let mut former_process_end = self.began;
         let mut signing_from = self.began;
-        let mut limits_ns = 2 * epoch_ns;
+        // The check can withhold attestations until two epochs after the former process has ended.
+        let mut withholding_ns = 2 * epoch_ns;
         if self.size.faults == 0 {
-            // The cluster is too small to rely on its peers' reports. So this node assumes that its former process goes on signing for
-            // one epoch, and starts to sign one further epoch after that.
+            // The cluster is too small to rely on its peers' reports. So the former process is assumed to sign for one more epoch. This
+            // process waits for that epoch and one further epoch before it signs.
             former_process_end = after(self.began, epoch_ns);
             signing_from = after(self.began, 2 * epoch_ns);
-            limits_ns += epoch_ns;
+            withholding_ns += epoch_ns;
         }
         let lost_bound = self.lost_bound.unwrap_or_else(|| former_signatures(former_process_end, window));
         let first_slot = window.slot_at(signing_from);
-        let last_limited_epoch = spec.epoch_of(window.slot_at(after(self.began, limits_ns - 1)));
+        let last_withholding_instant = after(self.began, withholding_ns - 1);
+        let last_withholding_epoch = spec.epoch_of(window.slot_at(last_withholding_instant));
         Some(StartCheck {
             answered: self.claims.keys().filter(has_seen_enough).count(),
             needed: self.size.faults + 1,
             is_time_confirmed: clocks.has_been_confirmed(),
             blocks_from: Slot(lost_bound.last_slot().0.saturating_add(1)).max(first_slot),
             votes_from: Epoch(lost_bound.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
-            all_from: Epoch(last_limited_epoch.0.saturating_add(1)),
+            all_from: Epoch(last_withholding_epoch.0.saturating_add(1)),
         })
     }
 
     /// Returns the time since which the peers' replies cover everything that this node signed. Returns `None` while too few peers have
     /// replied, or during the short grace period for the remaining peers.
     fn peers_vouch_since(&self, now: Time, window: &Window) -> Option<Time> {
-        let are_all_heard = self.claims.len() + self.unsupported.len() == self.size.others;
-        if !are_all_heard && now < self.grace_until(window) {
+        let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
+        if !have_all_responded && now < self.grace_until(window) {
             return None;
         }
         let mut vouched_times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         vouched_times.sort_unstable();
-        // f + 1 peers claim to have seen every signature since this time, and one of these peers is honest.
+        // First bound: f + 1 peers claim to have seen every signature since this time, and one of these peers is honest.
         let honest_peer_since = *vouched_times.get(self.size.faults)?;
         let recording_times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.listening_since.get(peer)).copied().collect();
-        let have_all_replied = recording_times.len() == self.size.others;
-        if !have_all_replied {
+        let are_all_recording = recording_times.len() == self.size.others;
+        if !are_all_recording {
             return Some(honest_peer_since);
         }
-        // A signature that reached any recording peer is in that peer's claim. So gaps in single connections do not matter, and the
-        // claims cover all the time in which every peer was recording.
+        // Second bound: the time since which every peer has been recording. A signature that reached any peer since then is in that peer's
+        // claim, even if single connections had gaps.
         let all_recording_since = recording_times.into_iter().max();
+        // Each bound holds by itself, so the earlier one counts.
         earliest(Some(honest_peer_since), all_recording_since)
     }
 
-    /// Returns the time by which all former processes of this node had ended, or `None` while that is not known.
+    /// Returns the time by which all former processes of this node had ended, or `None` while that is not known. `confirmed_at` is the time
+    /// at which the local clock was first confirmed.
     ///
-    /// Normally this is when the check began, because a former process that still runs counts as one of the f faulty nodes. A cluster with
-    /// f = 0 cannot afford that. Unless its peers could report such a process, the node assumes that the process ran for one more epoch.
-    /// The node relies on that assumption only after two epochs.
+    /// Normally the result is the time at which the check began. A former process may run longer, but this node then counts as one of the f
+    /// faulty nodes that the cluster tolerates.
+    ///
+    /// A cluster with f = 0 tolerates no such node. So unless the peers could report a former process (`can_peers_tell`), that process is
+    /// assumed to run for one more epoch. In that case the result is `None` for the first two epochs of the check.
     fn previous_process_end(
         &self,
         can_peers_tell: bool,
@@ -404,7 +410,7 @@ impl Trust {
             return None;
         }
         let ended = if assumes_overlap { after(self.began, epoch_ns) } else { self.began };
-        // Two epochs later, the former process's duties are over, so the correction below is no longer needed.
+        // Two epochs after `ended`, the former process's duties are over. The correction for a slow clock below is then no longer needed.
         if now >= after(ended, 2 * epoch_ns) {
             return Some(ended);
         }
@@ -420,14 +426,6 @@ impl Trust {
         after(self.began, grace_ns)
     }
 
-    /// Schedules raising the ledger's floors. If a write is under way, another write follows it.
-    fn schedule_raising(&mut self, now: Time) {
-        self.floor_write = match self.floor_write {
-            FloorWrite::Done | FloorWrite::Due(_) => FloorWrite::Due(now),
-            FloorWrite::UnderWay | FloorWrite::UnderWayAgain => FloorWrite::UnderWayAgain,
-        };
-    }
-
     /// Begins the write that raises the ledger's floors, if such a write is due. Returns each validator's new floor. The caller writes the
     /// floors, and passes the outcome to [`Trust::finish_raising`].
     ///
@@ -438,7 +436,8 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // The clock is confirmed now. So the first call fixes the time up to which another process can have signed.
+        // The caller has checked the clock, so `now` is reliable. The first call stores `now` as the latest time at which another process
+        // can have signed.
         let others_signed_until = *self.others_signed_until.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
@@ -457,8 +456,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether a peer claims a source epoch for the validator that nothing confirms. A source is confirmed if the ledger has it, or if f +
-    /// 1 peers claim it.
+    /// Whether a peer claims an unconfirmed source epoch for the validator. A source is confirmed if the ledger has it, or if enough peers
+    /// (f + 1) claim it.
     fn disputes_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -466,9 +465,11 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the highest epochs and slot that the validator has signed according to the peers, as far as the peers are believed.
+    /// Returns the validator's floor according to the peers' claims. `former` has the highest target and slot that an earlier process of
+    /// this node can have signed.
     ///
-    /// One peer is believed about the target and the slot, up to the bound `former`. The source always needs f + 1 peers.
+    /// One peer's word is enough for a target or a slot up to `former`. A higher value needs f + 1 peers. The source always needs f + 1
+    /// peers, because a false source would block attestations for much longer.
     fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -517,6 +518,7 @@ impl Trust {
             return Found::default();
         };
         self.floor_write = if self.floor_write == FloorWrite::UnderWayAgain {
+            // The floors have risen again during this write, so the next write is due at once.
             FloorWrite::Due(now)
         } else {
             FloorWrite::Done
@@ -526,6 +528,7 @@ impl Trust {
             // A dispute revokes the trust only in the first two epochs after the start. Later, a former process's signatures no longer
             // concern current duties.
             if now < after(self.began, 2 * window.epoch_ns()) {
+                // Without a reason for trust, the ledger counts as untrusted.
                 self.reason = None;
             }
         }
@@ -565,7 +568,9 @@ impl Trust {
 /// Whether a peer's claim has a higher source, target or slot for the validator than the ledger had.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
-    validator.ledger.raised_to(*claimed) != validator.ledger
+    let in_ledger = validator.ledger;
+    let highest_of_both = in_ledger.raised_to(*claimed);
+    highest_of_both != in_ledger
 }
 
 /// Returns the highest epoch and slot that can have been signed up to the local time `until`.

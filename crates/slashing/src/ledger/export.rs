@@ -36,7 +36,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         if is_covered_by_floor {
             continue;
         }
-        // This record has one epoch above the floor. Only a slashable import leaves a record whose other epoch is below the floor.
+        // The record's source or target is above the floor. Its other epoch can be below the floor, but only if a slashable history was
+        // imported.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
             // An importing client takes the file's lowest epochs as its floor, so this record would lower that floor. Therefore only one

@@ -20,10 +20,10 @@ impl<S: Store> Ledger<S> {
 
     /// Stores the handover durably, so that the ledger refuses everything after the handover's last epoch.
     ///
-    /// The inner result is `Ok` if that limit is in force. It is `Err(epoch)` if the ledger has already permitted something in the later
-    /// `epoch`. Nothing is stored then.
+    /// The inner result is `Ok` if that limit is in force. It is `Err(epoch)` if the ledger has already permitted a message in `epoch`,
+    /// which is after the last epoch. Nothing is stored in that case.
     ///
-    /// If an earlier last epoch is already stored, that epoch stays in force, because new shares may rely on it. Only
+    /// If a lower last epoch is already stored, the lower epoch stays in force, because new shares may rely on it. Only
     /// [`withdraw_handover`](Ledger::withdraw_handover) removes the limit.
     ///
     /// # Errors
@@ -38,15 +38,15 @@ impl<S: Store> Ledger<S> {
             if latest_signed > handover.last_epoch {
                 return Ok(Err(latest_signed));
             }
-            // `expire` writes the last epoch to the store. From then on the ledger refuses every later epoch.
+            // `expire` only stores the last epoch. The ledger still permits messages up to that epoch.
             self.expire(handover)?;
         }
         Ok(Ok(()))
     }
 
     /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to begin then. Unlike
-    /// [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. An earlier last epoch stays in
-    /// force.
+    /// [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. If a lower last epoch is already
+    /// stored, the lower epoch stays in force.
     ///
     /// # Errors
     /// The epoch is out of range, or the store fails or has failed before.

@@ -16,8 +16,8 @@ use crate::{
 pub enum Strategy {
     /// Keeps only the watermark, so everything up to the highest source, target and slot is refused.
     Minimal,
-    /// Keeps the newest records with their signing roots, and refuses everything at or below the older records. The ledger can then permit
-    /// an exact repeat of a recent message, which is not slashable.
+    /// Keeps up to [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] blocks with their signing roots, choosing the newest. Everything
+    /// at or below the other records is refused. The ledger can then permit an exact repeat of a recent message, which is not slashable.
     Complete,
 }
 
@@ -147,8 +147,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Keeps the ledger's own records from being signed again if they conflict with an imported record. Such a message may have been
-    /// permitted but never signed, and signing it now would be slashable.
+    /// Forbids repeating a message of this ledger if the message conflicts with an imported record. The ledger may have permitted a message
+    /// that was never signed, and signing it now would be slashable.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -188,7 +188,7 @@ impl Merge {
         for record in old {
             self.history.raise(Watermark::of(record.what));
         }
-        // The loop adds records to the history. The copy ensures that an import is compared only with the earlier history.
+        // Each recent record is compared with a copy of the history, so that the imported records are not compared with each other.
         let earlier_history = self.history.clone();
         for record in recent {
             let is_new = !earlier_history.holds(record);

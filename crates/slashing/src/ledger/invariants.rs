@@ -1,7 +1,8 @@
 //! Assertions that run after the ledger is read and before it is written. A failure ends the node, because missing duties is better than
 //! risking a slashing.
 //!
-//! Only a bug in this crate can make an assertion fail. The stored records cannot, because an import may legitimately add any records.
+//! Only a bug in this crate can make an assertion fail. An import may legitimately add any records, even conflicting ones. So no assertion
+//! depends on which records are stored.
 
 use std::collections::BTreeMap;
 

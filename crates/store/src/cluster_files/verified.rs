@@ -40,12 +40,12 @@ impl VerifiedMarker {
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }
     }
 
-    /// Whether the marker's file exists and has exactly this marker.
+    /// Whether the marker's file exists and begins with this marker's text.
     pub(super) fn exists(&self) -> bool {
-        let mut kept = String::new();
+        let mut stored_text = String::new();
         let length = self.text().len() as u64;
-        let read = File::open(&self.path).and_then(|file| file.take(length).read_to_string(&mut kept));
-        read.is_ok() && kept == self.text()
+        let read = File::open(&self.path).and_then(|file| file.take(length).read_to_string(&mut stored_text));
+        read.is_ok() && stored_text == self.text()
     }
 
     /// Writes the marker, replacing any earlier marker. A failure is only logged.

@@ -1,9 +1,10 @@
 //! Creates a directory with its content: completely, or not at all.
 //!
-//! The content is written into a draft next to the directory, and one rename puts it in place. A rename cannot
-//! replace a mount (docker's `-v ./node0:/data`), a link or the current directory, and the parent may be read-only.
-//! Then the draft is inside the directory, and its files are moved out when all are written, the cluster lock last:
-//! if there is a lock, all other files are there too.
+//! Normally the content is written into a temporary directory next to the target, the *draft*. One rename puts the draft in place.
+//!
+//! That fails if the parent is read-only, or if the target is a mount (docker's `-v ./node0:/data`), a link or the current directory. In
+//! these cases the draft lies inside the target. When all files are written, they are moved up into the target. The cluster lock is moved
+//! last, so a directory that has a lock is complete.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -29,14 +30,15 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Replace the draft. This is for callers that repeat a killed run with the same content, so no key is lost.
+    /// Replace the draft, although it may contain the only copy of keys. This is safe only for a caller that writes the same content again.
     Replace,
 }
 
 /// Checks that the directory does not exist, or is empty, and that files can be written there. Leaves no trace.
 ///
 /// # Errors
-/// [`Error::NotEmpty`], or [`Error::Leftover`] of a killed run. Or the path is no directory, or is read-only.
+/// The directory has files ([`Error::NotEmpty`]), or a killed run has left its draft ([`Error::Leftover`]). The call also fails if the path
+/// is no directory, or is read-only.
 pub fn require_free(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Refuse).map(|_| ())
 }
@@ -45,7 +47,7 @@ pub fn require_free(directory: &Path) -> Result<(), Error> {
 /// tolerated, because [`write_node`](super::write_node) replaces them.
 ///
 /// # Errors
-/// [`Error::NotEmpty`]. Or the path is no directory, or is read-only.
+/// The directory has files ([`Error::NotEmpty`]). The call also fails if the path is no directory, or is read-only.
 pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Replace).map(|_| ())
 }
@@ -189,7 +191,7 @@ fn sync(directory: &Path) -> io::Result<()> {
     fs::File::open(directory)?.sync_all()
 }
 
-/// Removes a file or a directory. If that fails, the caller's next step fails too.
+/// Removes a file or a directory. An error is ignored here, because it also makes the caller's next step fail.
 fn remove(path: &Path) {
     let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
 }

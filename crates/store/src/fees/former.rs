@@ -1,5 +1,5 @@
-//! The file that says until when blocks may still pay a former fee recipient. This is stored because operators often restart their nodes
-//! right after a change.
+//! After a change of fee recipients, blocks may still pay the former recipient for a grace period. This module stores when that period
+//! ends. Operators often restart their nodes right after such a change, and the period must survive the restart.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the content of the file of former fee recipients for the new node of a changed cluster. `path` is the old node's file, and
 /// `in_effect` has the registrations that are in effect.
 ///
-/// A node without that file would take these registrations for a fresh change. It would then accept the lock's fee recipients for two more
-/// epochs.
+/// Without that file, the new node would assume that these registrations have only just replaced the lock's. It would start a new grace
+/// period, and accept the lock's fee recipients for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

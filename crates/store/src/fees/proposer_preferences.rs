@@ -1,4 +1,5 @@
-//! The proposer preferences that the cluster has published, kept across a restart, and the choice of their gas limit (Gloas).
+//! Stores the cluster's published proposer preferences (Gloas), so that they survive a restart. Also chooses the gas limit for new
+//! preferences.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -45,14 +46,14 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit that the proposer should ask for. A limit that the operators chose comes first, then the network's scheduled limit,
-    /// and then the registered default.
+    /// The gas limit that the proposer should ask for. If the operators chose the registered limit, this is that limit. If the registration
+    /// only has a default value, the network's scheduled limit replaces it, where there is one.
     pub wanted: u64,
 }
 
 impl PreferenceStore {
-    /// Reads the preferences that were published before the restart. Their signatures are verified, because blocks may pay the fee
-    /// recipients in them.
+    /// Reads the preferences that were published before the restart. Blocks may pay the fee recipients that these preferences name. So the
+    /// signatures are verified, to keep an altered file from redirecting fees.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
@@ -66,6 +67,7 @@ impl PreferenceStore {
         let verdicts = keys.verify(&entries.iter().map(to_verify).collect::<Vec<_>>());
         let mut preferred = Preferred::default();
         for (entry, _) in entries.iter().zip(verdicts).filter(|(_, is_good)| *is_good) {
+            // This only notes the preferences as published. Nothing is sent.
             preferred.publish(GroupKey(entry.pubkey), entry.preferences);
         }
         let in_lock = fees::in_lock(lock).into_iter();
@@ -88,8 +90,11 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered and wanted gas limits. `changed` is the gas limit of the validator's newer registration, if there
-    /// is one. `scheduled` is the gas limit that the network has scheduled, if any.
+    /// Returns a validator's registered gas limit, and the limit that its proposer should ask for. A limit that the operators chose takes
+    /// precedence over the network's scheduled limit.
+    ///
+    /// `changed` is the gas limit of the validator's newer registration, if there is one. `scheduled` is the gas limit that the network has
+    /// scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // A registration does not show whether the operators chose its gas limit, so a default value counts as not chosen.
@@ -98,23 +103,25 @@ impl PreferenceStore {
         GasLimits { registered, wanted }
     }
 
-    /// Stores fully signed proposer preferences, and returns the preferences to publish. If preferences were already published for a
-    /// proposal, the earlier preferences are returned instead. This function blocks on the disk.
+    /// Records fully signed proposer preferences as published, and returns the preferences that the caller has to send. If preferences were
+    /// already published for a proposal, the earlier preferences are returned instead. This function blocks on the disk.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
     ) -> Vec<SignedProposerPreferences> {
         let file = self.0.file.lock();
-        let mut preferred = self.preferred();
+        let mut known_preferences = self.preferred();
         // The previous slot's preferences are kept, because its block may still be in progress.
-        preferred.forget_before(Slot(now.0.saturating_sub(1)));
-        let to_publish =
-            complete.into_iter().map(|(key, preferences)| preferred.publish(key, preferences)).collect();
+        known_preferences.forget_before(Slot(now.0.saturating_sub(1)));
+        let to_publish = complete
+            .into_iter()
+            .map(|(key, preferences)| known_preferences.publish(key, preferences))
+            .collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
-        let entries: Vec<Entry> = preferred.all().map(entry).collect();
-        // The mutex is released before the write, so that the engine's task never waits for the disk.
-        drop(preferred);
+        let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
+        // The engine's task also locks the preferences, and must never wait for the disk. So only `file` stays locked during the write.
+        drop(known_preferences);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
         if let Some(path) = file.as_ref()
             && let Err(error) = directory::replace_file(path, &json, 0o644)

@@ -19,9 +19,10 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// A function that lists registrations. The lock already holds them in memory, so a function that reads the lock saves a second copy.
+/// A function that lists the registrations. The cluster lock already has them in memory, so reading them on demand avoids a second copy.
 type ListRegistrations = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
 
+/// The result of the verification. Only a success gives access to the registrations.
 type Verdict = Result<ListRegistrations, cluster::Error>;
 
 /// The validators' builder registrations. Clones share one state.
@@ -53,11 +54,12 @@ impl Registrations {
         marker: VerifiedMarker,
         shutdown: CancellationToken,
     ) -> Registrations {
-        let list = lister_of(Arc::clone(&lock));
+        let list_registrations = lister_of(Arc::clone(&lock));
         let task = tokio::task::spawn_blocking(move || -> Verdict {
             check(&lock)?;
             marker.write();
-            Ok(list)
+            // The function is part of the result, so that nobody can list the registrations before they are verified.
+            Ok(list_registrations)
         });
         let verdict = async move { task.await.expect("verifying does not panic") }.boxed().shared();
         let verdict_for_shutdown = verdict.clone();
@@ -86,6 +88,7 @@ impl Registrations {
 
     /// Waits until the lock's registrations are verified, and returns the registrations in effect. Returns `None` if any is invalid.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
+        // A successful verification yields the function that lists the lock's registrations.
         let list_registrations = self.verdict.clone().await.ok()?;
         let mut all = list_registrations();
         let changed = self.changed();
@@ -116,12 +119,13 @@ fn lister_of(lock: Arc<Lock>) -> ListRegistrations {
 }
 
 impl Membership {
-    /// Verifies the lock's builder registrations now, unless an earlier start has verified them. Writes no marker.
+    /// Verifies the lock's builder registrations now, unless an earlier start has verified them. The result is not stored, so a later start
+    /// verifies them again.
     ///
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn verify_registrations(&self) -> Result<(), Error> {
-        // A marker is still to be written exactly if the registrations still need verification.
+        // `self.marker` is the pending file that records a successful verification. It is `None` if no verification is needed.
         let needs_verification = self.marker.is_some();
         if !needs_verification {
             return Ok(());
@@ -132,7 +136,7 @@ impl Membership {
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
     /// registration cancels `shutdown`, which shuts the node down.
     pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
-        // A marker is still to be written exactly if the registrations still need verification.
+        // `self.marker` is the pending file that records a successful verification. It is `None` if no verification is needed.
         if let Some(marker_to_write) = self.marker.clone() {
             return Registrations::verify(
                 Arc::clone(&self.lock),

@@ -48,7 +48,7 @@ pub(super) enum Question {
 
 /// The reply to [`Question::Read`].
 ///
-/// An earlier release does not know that question, and answers with [`Reply::Refused`]. The variant `Refused` has the same encoding, so
+/// An earlier release does not know that question, and answers with [`Reply::Refused`]. [`PageReply::Refused`] has the same encoding, so
 /// such an answer can be parsed too.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -11,7 +11,8 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// The contents of a ledger. If its node is running, each validator's history includes at least everything up to the start of the reading.
+/// The contents of a ledger. A running node goes on signing while [`read`] runs. Each history then has at least everything that was signed
+/// before the call.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the lock that used the ledger last.
@@ -24,8 +25,8 @@ pub struct LedgerContents {
     pub is_node_running: bool,
 }
 
-/// Reads a ledger of any cluster, through its node if that is running. Reading the file of a stopped node blocks the thread, so this
-/// function is only for commands.
+/// Reads a ledger of any cluster, through its node if that is running. Reading the file of a stopped node blocks the thread, so only the
+/// command line may call this function.
 ///
 /// # Errors
 /// The file is missing or damaged, or another process has it open and does not serve its contents.
@@ -38,6 +39,7 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
         let reply = codec::request_page(&socket, request).await;
         let (lock_hash, mut page) = match reply {
             Ok(Some(PageReply::Page { lock_hash, page })) => (lock_hash, page),
+            // The node does not understand the request for a page, so its release predates that request.
             Ok(Some(PageReply::Refused(reason))) if reason.starts_with(codec::UNREADABLE) => {
                 let why = "its node runs an earlier release, which does not hand out its ledger. Restart the node with this \
                            release, or stop it for this command";

@@ -139,12 +139,13 @@ async fn execute_command(
     reply
 }
 
-/// Returns a refusal for another ceremony's command, if the node is in a ceremony of its own.
+/// Returns a refusal if the node is in a ceremony of its own. Call this only for a command that comes from outside the node, and so belongs
+/// to another ceremony.
 ///
 /// A ceremony stores a last epoch in the ledger, but the ledger does not record which ceremony stored it. So a second ceremony could
 /// remove the first ceremony's last epoch, or mistake that epoch for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
-    // This command only asks whether the ledger has a last epoch, which is always harmless.
+    // `Command::Unchanged` only asks whether the ledger has a last epoch, which is always harmless.
     if command == Command::Unchanged {
         return None;
     }

@@ -1,4 +1,5 @@
-//! Declared signing histories: finds, reads and writes them, and marks them as imported.
+//! Finds, reads and writes *declared* signing histories, and marks them as imported. A declared history is an EIP-3076 file that waits in
+//! the data directory until the node imports it into the ledger.
 //!
 //! `create cluster` writes a declared history next to the cluster lock. If that directory is read-only, as a volume of Kubernetes secrets
 //! is, commands write the history next to the ledger instead.
@@ -20,8 +21,8 @@ pub(super) struct Declaration {
     pub(super) history: Interchange,
     /// The error that keeps the file from being renamed, or `None` if it can be renamed. The rename marks the file as imported.
     ///
-    /// An unmarked file must not start a ledger. The file would stay, so after the loss of the ledger it would start a second ledger, with
-    /// an outdated history.
+    /// A file that cannot be renamed must not start a ledger, because it would still look unimported afterwards. If the ledger were lost,
+    /// the file would start a second ledger with an outdated history.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -52,8 +53,10 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-/// Reads all declared histories and fills in the owner's network and validators where they are missing. The result
-/// can be imported into the owner's ledger.
+/// Reads all signing histories that wait for their import into the ledger. `owner` names the ledger's network and validators, which are
+/// filled in where a file omits them.
+///
+/// Also checks whether each file can be renamed, because a rename later marks the file as imported.
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
     let declaration = |path: PathBuf| {
         let history = read(&path, owner)?;
@@ -92,6 +95,7 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
+    // The last place is next to the ledger. If the ledger is in the lock's directory, the place next to the lock is the only one.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {

@@ -1,8 +1,8 @@
 //! Two marker files beside the ledger. Each is written at a node's first start, and makes later starts continue an unfinished safety check.
 //!
-//! **Doppelganger check.** A cluster whose keys were split first watches whether another client still attests with these keys. Later starts
-//! must not begin that check, because they would mistake the cluster's own attestations for another client's. So a later start runs the
-//! check only if the marker exists.
+//! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So the first
+//! start begins a check that watches for such attestations. A later start continues the check if the marker exists. It never begins a new
+//! check, which would mistake the cluster's own attestations for another client's.
 //!
 //! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
 //! the node signs only epochs and slots that are too late for Charon to have signed. The node also ignores `--trust-ledger` until the
@@ -19,17 +19,19 @@ use crate::{DataDirectory, Error, directory, names};
 
 /// Decides whether this start runs the doppelganger check. Call this before the ledger is created.
 ///
-/// An unfinished check continues. A new check begins at the first start, if the keys were split or have attested before. A marker file then
-/// records that the check has begun.
+/// An unfinished check continues. A new check begins only at the first start, and only in two cases: the keys were split, or the signing
+/// history has attestations that all predate `now`. A marker file then records that the check has begun.
 ///
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
+    // `wait` is set while the marker file of the check exists.
     let has_unfinished_check = data.node_state().wait.is_some();
     if has_unfinished_check {
         return Ok(true);
     }
     let is_first_start = !exists(data.ledger())?;
+    // Without a history to import, this start cannot create the ledger, and so is no first start.
     let Some((_, history)) = declared(data)? else { return Ok(false) };
     // Another client may still sign with keys that were split or have attested before.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
@@ -52,8 +54,8 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 /// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
 /// this before importing a history whose latest attestation has the target `last_target`.
 ///
-/// Another program may have split the keys, and left no marker of that. The imported attestations then are the only sign that the keys have
-/// been in use elsewhere.
+/// Another program may have split the keys, without writing Phalanx's file `keys-split`. The imported attestations are then the only sign
+/// that the keys have been in use elsewhere.
 ///
 /// No check is requested if a node has already run here. Nor is one requested for a changed cluster. That cluster's old key shares sign
 /// until the handover, and the check would mistake them for another client.
@@ -65,7 +67,8 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    // The history of a changed cluster reaches ahead to the handover.
+    // The history of a changed cluster reaches ahead to the handover. So the imported history rules the check out only if it is known to
+    // end in a future epoch.
     let is_history_ahead = now.is_some_and(|current| last_target > current);
     if is_history_ahead {
         return Ok(false);
@@ -76,7 +79,8 @@ pub fn begin_doppelganger_check_at_import(
     }
     for file in declaration::find(data)? {
         let Some(last_declared) = last_target_of_any_validator(&read_history(&file)?) else { continue };
-        // A declared history that reaches the current epoch shows a changed cluster too. Without a known epoch, any history may do so.
+        // The test is stricter for a history that already waits for its import. That history rules the check out unless it is known to end
+        // before the current epoch, because it may come from a changed cluster too.
         let is_history_past = now.is_some_and(|current| last_declared < current);
         if !is_history_past {
             return Ok(false);
@@ -106,10 +110,10 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the history has attestations, and all of them are from before the epoch `now`.
+/// Whether the history has attestations, and all of them are from before the epoch `now`. Such a history calls for a doppelganger check.
 ///
-/// A history that reaches `now` gives false. Such a history may come from a changed cluster whose old key shares still sign, and a
-/// doppelganger check would mistake those shares for another client.
+/// A history that reaches `now` must not trigger the check. That history may come from a changed cluster whose old key shares still sign,
+/// and the check would mistake those shares for another client.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -123,7 +127,8 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file that shows that Phalanx has run in this directory, if there is one.
+/// Looks for evidence that Phalanx has used this directory, and returns the first such file. A signing history that waits for its import
+/// counts too, because only Phalanx writes that file.
 ///
 /// If such a file exists but the ledger does not, the ledger was lost. The lost ledger may have had an epoch after which the key shares
 /// must not sign.
@@ -134,13 +139,18 @@ pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> 
     first_existing(traces_of_a_node(data).into_iter().chain(declaration::places(data)))
 }
 
-/// Returns the paths of the files that exist only where a ledger is or has been.
+/// Returns the paths of the ledger, and of the files that a node leaves behind once it has had a ledger. The files need not exist.
 fn traces_of_a_node(data: &DataDirectory) -> Vec<PathBuf> {
-    let declared = declaration::places(data);
-    let imported = declared.iter().map(|place| declaration::with_suffix(place, names::IMPORTED_SUFFIX));
-    let log = declaration::with_suffix(data.ledger(), names::LEDGER_LOG_SUFFIX);
-    let beside = TRACES.iter().map(|name| data.path(name));
-    [data.ledger().to_owned(), log].into_iter().chain(imported).chain(beside).collect()
+    let history_files = declaration::places(data);
+    let imported_histories =
+        history_files.iter().map(|file| declaration::with_suffix(file, names::IMPORTED_SUFFIX));
+    let write_ahead_log = declaration::with_suffix(data.ledger(), names::LEDGER_LOG_SUFFIX);
+    let other_files = TRACES.iter().map(|name| data.path(name));
+    [data.ledger().to_owned(), write_ahead_log]
+        .into_iter()
+        .chain(imported_histories)
+        .chain(other_files)
+        .collect()
 }
 
 fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<PathBuf>, Error> {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   former-locks/ID/
-//! cluster-lock.json, slashing-ledger.sqlite    kept for good; this ledger refuses everything after the shares' last epoch
+//!     cluster-lock.json, slashing-ledger.sqlite    kept for good; this ledger refuses everything after the shares' last epoch
 //!     validator_keys/                              the keystores
 //!     last-epoch                                   the last epoch in which these keystores could sign
 //! ```
@@ -49,8 +49,8 @@ impl FormerShares {
         let archives: BTreeSet<PathBuf> =
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
-            // The present lock has an archive if a switch is half done, or if the operator has gone back to that lock. The node still needs
-            // those shares, unless the operator has left the cluster.
+            // The present lock has an archive if a switch is half done, or if the operator has put a former lock back in place. The node
+            // still needs the shares in that archive, unless the operator has left the cluster.
             let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
             if is_still_needed {
                 continue;

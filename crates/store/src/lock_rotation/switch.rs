@@ -77,6 +77,7 @@ impl LockRotation {
 }
 
 impl Switching<'_> {
+    /// Carries out one file operation of the switch. Each variant of [`Operation`] describes its effect.
     fn carry_out(&mut self, operation: Operation) -> Result<(), Error> {
         let data = &self.paths.data;
         match operation {
@@ -91,11 +92,11 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
-            Operation::StoreEnds { reports } => self.store_replacement_proofs(reports),
+            Operation::StoreEnds { reports: add_own_report } => self.store_replacement_proofs(add_own_report),
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
                 move_keystores(&waiting, &self.paths.keystores, &(&self.new_shares - &self.old_shares))?;
-                keep_lone_passwords(&waiting, &self.archive)
+                archive_passwords_without_keystore(&waiting, &self.archive)
             }
             Operation::ArchiveKeystores => {
                 let ended = &self.old_shares - &self.new_shares;
@@ -103,13 +104,17 @@ impl Switching<'_> {
             }
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
-            Operation::NoteBegin(last) => recovery::note_begin(data, &self.next, last),
-            Operation::NoteUnused(last) => FirstEpoch::of(data).write(self.next.lock_hash, last),
+            Operation::NoteBegin(last_old_epoch) => recovery::note_begin(data, &self.next, last_old_epoch),
+            // The marker stores the old shares' last epoch, from which the new shares' first epoch follows.
+            Operation::NoteUnused(last_old_epoch) => {
+                FirstEpoch::of(data).write(self.next.lock_hash, last_old_epoch)
+            }
             Operation::DeclareHistory => {
                 let history =
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
+            // The notes are the peers' watermarks and addresses, and the suggestions.
             Operation::CarryNotes => self.update_remaining_files(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
@@ -120,9 +125,10 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives a next lock that only adds validators, without switching to it. Another change has replaced that lock's key shares.
+    /// Archives the next lock without switching to it. Call this if the next lock only adds validators, and another change has replaced its
+    /// key shares meanwhile.
     fn put_next_away(&self) -> Result<(), Error> {
-        // The ID only names the archive's directory, so the lock's hash serves as the ID.
+        // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let kept = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
             topic = "change", kept = %kept.display(),
@@ -131,8 +137,8 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Deletes the unwanted copies of exits that the new key shares have signed. A copy is wanted if exits are carried over to the new
-    /// shares, and the operator has not dropped the original since.
+    /// Before the switch, the node signs a copy of each pending exit with its new key shares. This function deletes the unwanted copies. A
+    /// copy is wanted if `are_carried` is true, and the operator has not cancelled the original exit since.
     fn delete_unwanted_exits(&self, are_carried: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
@@ -168,8 +174,9 @@ impl Switching<'_> {
         remove_directory(&data.path(names::SELECTIONS))?;
         let signed_again = self.lock_rotation.directory.join(names::EXITS);
         let exits = data.path(names::EXITS);
-        // If the directory is gone, an earlier attempt has already moved it into place.
+        // `signed_again` exists unless an earlier attempt has already moved it into place.
         if signed_again.exists() {
+            // The old directory also records which exits the operator has cancelled. These notes are moved out before it is deleted.
             ExitStore::partial(data).move_notes(&self.lock_rotation.exits())?;
             remove_directory(&exits)?;
             rename_if_there(&signed_again, &exits)?;
@@ -230,7 +237,7 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
 
 /// Archives each password file whose keystore is gone, because the operator has moved that keystore by hand. The switch deletes the
 /// directory `from`, and would otherwise destroy the only copy of the password.
-fn keep_lone_passwords(from: &Path, archive: &Path) -> Result<(), Error> {
+fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.extension().is_some_and(|ending| ending == "txt") && !path.with_extension("json").exists() {

@@ -28,8 +28,8 @@ pub(crate) enum Clearance {
     Nothing,
     /// The node may sign a message only if the message cannot conflict with a signature that the ledger has lost.
     ///
-    /// The first field has the highest epoch and slot of any lost signature. The second field is the ledger's stored floor, at or below
-    /// which the ledger refuses to sign. The node signs only once that floor has reached the first field.
+    /// In `Above(lost, floor)`, `lost` has the highest epoch and slot of any lost signature. `floor` is the stored limit at or below which
+    /// the ledger refuses to sign. The node signs only once `floor` has reached `lost`.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -40,16 +40,16 @@ impl Clearance {
     pub(crate) fn allows(self, message: Signable) -> bool {
         match self {
             Clearance::Nothing => false,
-            Clearance::Above(lost_bound, stored_floor) => {
-                let cannot_conflict = lost_bound.allow(message);
-                cannot_conflict && has_floor_reached(stored_floor, lost_bound, message)
+            Clearance::Above(possibly_lost, stored_floor) => {
+                let cannot_conflict_with_lost_signature = possibly_lost.allow(message);
+                cannot_conflict_with_lost_signature && has_floor_reached(stored_floor, possibly_lost, message)
             }
             Clearance::Everything => true,
         }
     }
 
-    /// Whether the message is an attestation whose only fault is too early a source. It could surround an attestation that the ledger has
-    /// lost, so the node has to wait until the chain justifies a later epoch.
+    /// Whether the message is an attestation that is withheld only because its source is too early. Such an attestation could surround one
+    /// that the ledger has lost. So the node has to wait until the chain justifies a later epoch.
     pub(crate) fn awaits_later_source(self, message: Signable) -> bool {
         let Clearance::Above(lost_bound, stored_floor) = self else { return false };
         let Signable::Attestation { source, target } = message else { return false };

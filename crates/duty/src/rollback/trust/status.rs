@@ -14,7 +14,7 @@ pub enum TrustReason {
     Operator,
     /// These peers reported what they have seen of this node.
     Peers(Vec<PeerIndex>),
-    /// Too few peers replied, but two epochs have passed, so the duties of a former process are over.
+    /// Too few peers have replied. But two epochs have passed since any former process ended, so that process's duties are over.
     Waited,
 }
 
@@ -27,10 +27,11 @@ pub struct StartCheck {
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
-    /// The first slot for which the node signs a block, even if no further peer replies.
+    /// The first slot for which the node signs a block. This is the worst case, in which no more replies arrive from peers.
     pub blocks_from: Slot,
     /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
     pub votes_from: Epoch,
-    /// The first epoch in which the rollback check withholds no attestation, even if the chain has not justified a recent source.
+    /// The first epoch in which all attestations pass the rollback check. Before this epoch, an attestation also needs a recently justified
+    /// source.
     pub all_from: Epoch,
 }
