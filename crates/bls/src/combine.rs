@@ -44,7 +44,7 @@ pub struct Outcome {
 /// There are too few valid partial signatures to form the validator's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct NotEnough {
-    /// The number of shares that have a partial signature not known to be invalid.
+    /// The number of shares whose partial signature is valid or still untested.
     pub usable: u8,
     /// Shares needed.
     pub needed: u8,

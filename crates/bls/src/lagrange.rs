@@ -33,18 +33,18 @@ impl Lagrange {
         }
     }
 
-    /// Computes the weights that evaluate a polynomial at `place` from its `count` coefficients. The weights are 1, `place`, `place`², and
-    /// so on.
-    pub(crate) fn of_coefficients(place: u8, count: usize) -> Lagrange {
+    /// Computes the weights 1, `x`, `x`², and so on, which evaluate a polynomial at `x` from its `count` coefficients. These are not
+    /// Lagrange weights, but they are applied in the same way.
+    pub(crate) fn of_coefficients(x: u8, count: usize) -> Lagrange {
         let next_power = |weight: &i64| {
-            weight.checked_mul(place.into()).filter(|next| next.unsigned_abs() < Digits::MAGNITUDE_LIMIT)
+            weight.checked_mul(x.into()).filter(|next| next.unsigned_abs() < Digits::MAGNITUDE_LIMIT)
         };
         let weights: Vec<i64> = successors(Some(1), next_power).take(count).collect();
         if weights.len() == count {
             return Lagrange::Small { weights, denominator: 1 };
         }
         // The powers are too large for 64 bits, so compute them modulo the group order.
-        let base = Scalar::from_u64(place.into());
+        let base = Scalar::from_u64(x.into());
         let weights = successors(Some(Scalar::from_u64(1)), |weight| Some(weight.multiply(&base)));
         Lagrange::Wide { weights: weights.take(count).collect() }
     }
@@ -60,9 +60,10 @@ impl Lagrange {
         }
     }
 
-    /// Whether `claimed` is the polynomial's value at the target. This check needs no division, so it is cheaper than interpolating.
+    /// Whether `claimed` is the polynomial's value at the x-coordinate for which these weights were computed. This check needs no division,
+    /// so it is cheaper than interpolating.
     pub(crate) fn passes_through<C: Curve>(&self, points: &[C::Affine], claimed: &C::Affine) -> bool {
-        // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. Wide weights have the denominator 1.
+        // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. For `Lagrange::Wide`, the denominator is 1.
         let mut points = points.to_vec();
         points.push(*claimed);
         let difference = match self {
@@ -73,7 +74,8 @@ impl Lagrange {
             }
             Lagrange::Wide { weights } => {
                 let mut weights = weights.clone();
-                weights.push(Scalar::difference(0, 1));
+                let minus_one = Scalar::difference(0, 1);
+                weights.push(minus_one);
                 wide_sum::<C>(&weights, &points)
             }
         };
@@ -94,7 +96,7 @@ impl Lagrange {
     }
 }
 
-/// A threshold of shares, with the weights that interpolate their values to x = 0.
+/// A set of exactly `threshold` shares, with the weights that interpolate their values to x = 0.
 pub(crate) struct Quorum {
     pub(crate) shares: Vec<ShareIndex>,
     pub(crate) lagrange: Lagrange,
@@ -163,7 +165,8 @@ fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
     Some((weights, common_denominator))
 }
 
-/// Returns the Lagrange weight of `place` as a reduced fraction with a positive denominator, or `None` on overflow.
+/// Returns the Lagrange weight of the x-coordinate `place`, for interpolating from the x-coordinates `places` to `target`. The weight is a
+/// reduced fraction with a positive denominator. Returns `None` on overflow.
 fn fraction(target: u8, place: u8, places: &[u8]) -> Option<(i64, i64)> {
     let mut numerator: i64 = 1;
     let mut denominator: i64 = 1;

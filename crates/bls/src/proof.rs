@@ -46,6 +46,7 @@ impl Polynomial {
 
 /// Verifies a dealer's proofs of knowledge, and returns one result per proof. Verifying many proofs together is faster.
 pub fn are_proved(dealer: ShareIndex, claims: &[(&Commitment, &Proof)]) -> Vec<bool> {
+    // Recompute each proof's public nonce from its response and its challenge. The proof holds if that nonce yields the same challenge.
     let formulas: Vec<TwoTermSum> =
         claims.iter().map(|(commitment, proof)| formula_for_nonce(commitment, proof)).collect();
     let nonces = TwoTermSum::evaluate_all(&formulas);

@@ -128,10 +128,12 @@ impl fmt::Debug for PartialSignature {
 
 /// Decodes one share's signatures of several messages, with the same results as [`PartialSignature::from_bytes`].
 ///
-/// `quorums` has one list per message, with the decoded signatures of a threshold of other shares. All lists must name the same shares.
+/// `quorums` has one list per message, with the decoded signatures of exactly `threshold` other shares. All lists must name the same
+/// shares.
 ///
-/// Those signatures determine what `share` should have signed. If interpolation is cheaper than decoding, this function interpolates the
-/// expected signature and compares its encoding with the given bytes. In a cluster of four, that takes a quarter of the time.
+/// The signatures in `quorums` determine what `share` should have signed. If interpolation is cheaper than decoding, this function
+/// interpolates the expected signature and compares its encoding with the given bytes. In a cluster of four, that takes a quarter of the
+/// time.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

@@ -10,8 +10,8 @@ use eth::{
 
 use crate::GroupKey;
 
-/// A message that key shares sign. The value holds no signature. The value also has the fields that are needed to publish the message once
-/// its signature is complete.
+/// A message that is signed with key shares. This type holds the message, and any further fields that are needed to publish it. The
+/// signature is kept separately.
 #[derive(Clone, Debug)]
 pub enum Signed {
     /// An attestation. The indices are not covered by the signature.
@@ -89,8 +89,8 @@ pub enum Signed {
     BuilderRequest(BuilderRequestAuth),
 }
 
-/// Identifies one signature within a duty. A validator usually has one seat in a duty. A validator has several seats if it is in several
-/// sync subcommittees, or sends requests to several builders.
+/// A *seat* identifies one signature within a duty. A validator usually signs once in a duty, and so has one seat. A validator has several
+/// seats if it is in several sync subcommittees, or sends requests to several builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat {
     /// The validator.
@@ -164,7 +164,8 @@ impl Signed {
     /// Whether a signature of this message may be sent only to peers that speak Phalanx's own *fast protocol*.
     ///
     /// Two messages are unfit for other peers. The first is a block root without its block, which those peers cannot decode. The second is
-    /// a block whose payload stays at one node. Those peers would treat that block as a builder's block, and would try to publish it.
+    /// a blinded block whose payload is held by the node that built it. Those peers would try to publish that block as a builder's block,
+    /// although no builder has its payload.
     pub fn is_for_fast_peers_only(&self) -> bool {
         match self {
             Signed::Block(proposal) => proposal.is_payload_held(),
@@ -178,8 +179,8 @@ impl Signed {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
-                // A builder request has no subcommittee. The field holds a number for the builder instead: the first eight bytes of the
-                // root of the request's data.
+                // A builder request has no subcommittee, so `Seat::subcommittee` identifies the builder instead. `request.data` is the
+                // builder's host name, or a value agreed with that builder. Use the first eight bytes of its root.
                 let root = request.data.root().0;
                 let first_bytes: [u8; 8] = std::array::from_fn(|index| root[index]);
                 SubcommitteeIndex(u64::from_le_bytes(first_bytes))

@@ -6,9 +6,9 @@
 //!   any other call that the filter does not allow ──► fails, and is recorded for the log
 //! ```
 //!
-//! Landlock blocks access to the file system and to other processes. The seccomp filter blocks what Landlock allows on older kernels. The
-//! signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on the
-//! handler.
+//! Landlock blocks access to the file system and to other processes. On older kernels Landlock has gaps, which the seccomp filter closes.
+//! The signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on
+//! the handler.
 //!
 //! **Never here:** the list of files that a node may use. That list is in `store::names` and `node::keeper`.
 //!

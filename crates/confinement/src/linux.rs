@@ -28,8 +28,8 @@ const LANDLOCK: ABI = ABI::V1;
 /// Returns the reason why this system cannot confine a process, or `None` if it can. Tries Landlock and seccomp on a temporary thread.
 ///
 /// # Errors
-/// The trial fails for another reason than a missing or forbidden system call. Such a failure must not turn confinement off, because an
-/// intruder could cause it by exhausting a resource.
+/// The trial fails although no system call is missing or forbidden. An intruder could cause this by exhausting a resource, so the caller
+/// must not turn confinement off after an error.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
     trial.join().map_err(|_| io::Error::other("the trial has panicked"))?
@@ -48,8 +48,8 @@ fn try_confining_thread() -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// Returns `why` if the error means that a system call is missing or forbidden. An error without an operating system code also means that.
-/// Passes any other error on.
+/// Returns `why` if a system call is missing or forbidden, and passes any other error on. An error without an operating system code counts
+/// as a missing system call.
 fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<String>> {
     match error.raw_os_error() {
         None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
@@ -127,11 +127,12 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     filter::apply()
 }
 
-/// Forks this single-threaded process, and returns only in the confined child. The parent acts as the child's broker, and then exits with
-/// the child's status. If the system does not support confinement, the process continues unconfined.
+/// Forks this process, which must have only one thread. The child is confined, and returns from this function. The parent acts as the
+/// child's broker, and then exits with the child's status. If the system does not support confinement, this function returns without
+/// forking.
 ///
 /// # Errors
-/// The system lacks a resource, or the process has a second thread.
+/// The system lacks a resource, or the child is killed or cannot be confined.
 pub fn confine_if_supported(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if obstacle()?.is_some() {
         return Ok(());

@@ -24,7 +24,8 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Carries the operator's consent over to new key shares. Keeps only the exits that have a valid signature by `share` of `lock`.
+    /// Carries the operator's consent over to new key shares. Keeps only the exits that the old share has validly signed. `lock` is the old
+    /// cluster lock, and `share` is the old share's number.
     pub fn signed_before(
         exits: &[(GroupKey, SignedVoluntaryExit)],
         lock: &Lock,

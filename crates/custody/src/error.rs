@@ -271,7 +271,7 @@ pub enum Error {
         /// The operation that needs the shares.
         purpose: &'static str,
     },
-    /// A command's message was not signed.
+    /// A command of the command line could not get a message signed, for example an exit.
     #[error(transparent)]
     NotSigned(#[from] SignerError),
     /// A key is not one of this node's shares in the cluster lock.

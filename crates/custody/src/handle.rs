@@ -39,18 +39,18 @@ impl CustodyHandle {
     /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
     /// refused.
     pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<OwnSignature, SignerError>> {
-        // A message keeps this error unless a later step replaces it. So a missing answer is also reported as `NoShare`.
+        // Every result starts as `NoShare`, and the steps below overwrite it. So a missing answer is also reported as `NoShare`.
         let mut results: Vec<_> =
             messages.iter().map(|(key, _)| Err(SignerError::NoShare { key: *key })).collect();
         let Some(spec) = self.spec.get() else { return results };
         let ordered = OrderedMessage::all(messages, spec);
 
         let mut groups = Vec::new();
-        let mut wanted = Vec::new();
+        let mut to_sign = Vec::new();
         for ((root, _), positions) in group_equal_messages(&ordered) {
             let keys: Vec<GroupKey> = positions.iter().map(|position| ordered[*position].key()).collect();
-            if let Some(bare) = ReducedMessage::of(ordered[positions[0]].message(), spec) {
-                wanted.push((bare, keys));
+            if let Some(reduced) = ReducedMessage::of(ordered[positions[0]].message(), spec) {
+                to_sign.push((reduced, keys));
                 groups.push((root, positions));
             } else {
                 // A running node never signs a registration or a deposit.
@@ -59,17 +59,17 @@ impl CustodyHandle {
                 }
             }
         }
-        let Some(Answer::Signed(signed)) = (self.ask)(Request::Sign(wanted)).await else { return results };
+        let Some(Answer::Signed(signed)) = (self.ask)(Request::Sign(to_sign)).await else { return results };
         for ((root, positions), Signatures { hashed, each }) in groups.into_iter().zip(signed) {
             let hashed_root = hashed.map(|Point(point)| Arc::new((root, HashedMessage::from_point(point))));
             for (position, result) in positions.into_iter().zip(each) {
                 let key = ordered[position].key();
                 results[position] = match (result, hashed_root.clone()) {
-                    (Ok(Point(signature)), Some(message)) => Ok(OwnSignature {
+                    (Ok(Point(signature)), Some(hashed_root)) => Ok(OwnSignature {
                         key,
                         bytes: SignatureBytes(signature.to_bytes()),
                         signature,
-                        message,
+                        message: hashed_root,
                     }),
                     (Err(Denial::NotPermitted), _) => Err(SignerError::NotPermitted { key }),
                     _ => Err(SignerError::NoShare { key }),
@@ -124,8 +124,8 @@ impl CustodyHandle {
         (self.ask)(Request::Expire(last)).await;
     }
 
-    /// Tells the ledger what peers have `seen` this node sign, so that the ledger refuses anything older. An epoch or slot more than one
-    /// epoch in the future is capped at that limit. Returns the validators for which the ledger was behind.
+    /// Makes the ledger refuse anything below the marks in `seen`, which are this node's highest signatures as its peers report them. Each
+    /// mark is capped at one epoch after the current slot. Returns the validators for which the ledger was behind.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -155,13 +155,13 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map's key is the signing root, and whether the ledger can permit the message. The second part keeps a block apart from a message
-/// with only that block's root, which has the same signing root.
+/// The map's key is the signing root, and whether the message is a block or an attestation. A block and a bare block root have the same
+/// signing root, but only the block may be signed. So the two must not share a group.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {
-        let can_be_permitted = message.item().is_some();
-        groups.entry((message.signing_root(), can_be_permitted)).or_default().push(position);
+        let is_block_or_attestation = message.item().is_some();
+        groups.entry((message.signing_root(), is_block_or_attestation)).or_default().push(position);
     }
     groups
 }

@@ -1,5 +1,5 @@
-//! The handover from old key shares to new shares (docs/decisions/0013). This module has a ceremony's commands for the old shares' ledger,
-//! and the signing history with which the new shares begin.
+//! The handover from old key shares to new shares (docs/decisions/0013). This module executes the commands that a ceremony sends to the
+//! ledger of the old shares. It also builds the initial signing history of the new shares.
 //!
 //! Every command may be repeated, because a caller that got no reply cannot know whether the command took effect.
 
@@ -49,7 +49,9 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
+        // This command asks the ledger to confirm that no other ceremony has changed the cluster.
         Command::Unchanged => require_no_promise(ledger),
+        // The shares may still sign in the current epoch, so never report an earlier epoch.
         Command::SignedUpTo => match require_no_promise(ledger) {
             Reply::Done => Reply::SignedUpTo(ledger.signed_up_to(slots_per_epoch).max(clock.current_epoch())),
             refused => refused,
@@ -68,10 +70,11 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command on a ledger whose key shares already have a final last epoch, because their lock is proven to be replaced.
+/// Executes a command on a ledger whose cluster lock is proven to be replaced. The proof has fixed the last epoch of the key shares for
+/// good.
 ///
-/// `Release` succeeds, but keeps the last epoch. `Promise` fails if the shares have signed after the requested epoch. They may have done so
-/// before the last epoch was known.
+/// `Release` succeeds, but keeps that epoch. `Promise(epoch)` gets the reply `Late` if the shares have signed after `epoch`. The shares may
+/// have done so before the proof arrived.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,

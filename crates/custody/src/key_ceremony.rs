@@ -19,12 +19,13 @@ pub struct KeyCeremony {
 }
 
 impl KeyCeremony {
-    /// Begins a ceremony, or reopens it from its journal. Returns `None` if the journal's seed is damaged.
+    /// Begins a ceremony, or reopens it from its journal. The journal's first entry is the ceremony's seed. Returns `None` if that entry
+    /// has the wrong length.
     ///
     /// Also returns the recorded entries, whose inputs the caller must replay with [`step`](KeyCeremony::step).
     ///
     /// # Errors
-    /// The journal belongs to another ceremony or node, is damaged or in use, or the disk fails.
+    /// The journal belongs to another ceremony or node, is otherwise damaged, is in use, or the disk fails.
     pub fn open(
         plan: Plan,
         path: &Path,
@@ -87,8 +88,8 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the key shares that the ceremony has made. [`Output::Store`] reaches the caller without these shares, so that the caller
-    /// never sees a secret key.
+    /// Returns the key shares that the ceremony has made, as an opaque [`NodeShares`] that does not reveal the secret keys.
+    /// [`Output::Store`] would reveal them, so that output reaches the caller without the shares.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }

@@ -72,11 +72,11 @@ impl SqliteStore {
 
     /// Opens the owner's ledger. To start without history, the caller must use [`create`](SqliteStore::create).
     ///
-    /// Adds validators of the owner that the file does not know.
+    /// If the owner has validators that are not in the file yet, adds them.
     ///
     /// # Errors
     /// The file is missing, is not an intact ledger, or belongs to another network, cluster or release. Also fails if the ledger belongs to
-    /// the key shares of another lock ([`Error::OtherShares`]), another process has the file open, or the disk fails.
+    /// the expiring key shares of another cluster lock ([`Error::OtherShares`]), another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
     }
@@ -214,6 +214,7 @@ impl Store for SqliteStore {
             floors.iter().try_for_each(|(key, floor)| state.set_floor(connection, key, floor))?;
             state.delete_below_floors(connection)
         })?;
+        // Merge the deletions into the database and begin a new write-ahead log now, so that no duty has to wait for that.
         self.start_log()
     }
 }
@@ -302,7 +303,8 @@ impl State<'_> {
     /// Deletes the records below their validator's *floor*, and removes the deleted rows from the digest. The floor is a lower bound that
     /// already forbids whatever those records forbid.
     ///
-    /// The floor forbids a lower source, so a record with the floor's own source can go. A record with the floor's own target or slot
+    /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. An equal source
+    /// is enough, because the floor then forbids the same lower sources as the record. A record with the floor's own target or slot always
     /// stays, so that the same message can be signed again.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {
         let delete_attestations = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \

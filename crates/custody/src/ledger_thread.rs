@@ -3,8 +3,8 @@
 //! After a failed write, the ledger closes itself. The thread reopens the file before the next request, so signing resumes when the disk
 //! works again.
 //!
-//! An older copy may have replaced the file meanwhile. So the thread remembers each validator's highest signed epochs and slot, and the key
-//! shares' last epoch. The thread writes these values into the reopened ledger.
+//! An older copy may have replaced the file meanwhile. So the thread remembers each validator's highest signed epochs and slot, and the
+//! last epoch in which the key shares may sign. The thread writes these values into the reopened ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
@@ -51,15 +51,16 @@ where
 {
     let (requests, mut inbox) = mpsc::channel(CAPACITY);
     let work = move || {
-        let mut thread = LedgerThread::new(ledger, clock, reopen);
+        let mut state = LedgerThread::new(ledger, clock, reopen);
         while let Some(message) = inbox.blocking_recv() {
             if let Message::Close(closed) = message {
-                drop(thread);
+                // Close the ledger's file before replying, so that the caller can open the file at once.
+                drop(state);
                 let _ = closed.send(());
                 return;
             }
             let began = Instant::now();
-            thread.serve(message);
+            state.serve(message);
             // Time every kind of message, because checks and permits have to wait behind all of them.
             if began.elapsed() >= SLOW {
                 tracing::warn!(
@@ -86,8 +87,10 @@ struct LedgerThread<S: Store, F> {
     watermarks: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
+    /// The last epoch that a ceremony has set for the key shares. Unlike `expiry`, it can be withdrawn.
     promised_handover: Option<Handover>,
-    /// The last epoch in which the key shares may sign. Set once there is proof that their cluster lock was replaced.
+    /// When the key shares expire: the `Handover` holds the last epoch in which they may sign. Set once there is proof that their cluster
+    /// lock was replaced.
     expiry: Option<Handover>,
     /// The validators for which the ledger lacked signatures. The next `fast_forward` reports them to the node, and empties this list.
     unreported: Vec<Behind>,
@@ -126,6 +129,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Handles one message. A reply is dropped if its receiver has gone, but whatever the ledger has recorded stays recorded.
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
+        // Tell the ledger the current slot, because the ledger refuses slots in the future.
         let present = self.present();
         if let Some(ledger) = &mut self.ledger {
             ledger.set_present(present);
@@ -189,7 +193,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns a signing permit for the items that the ledger has already recorded, except for slashed validators.
+    /// Returns the proof that signing requires: that the ledger has already recorded these items. Items that are not recorded, and items of
+    /// slashed validators, are not granted.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
@@ -208,12 +213,14 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Note what the ledger lacks before writing. A failed write may still reach the disk, and would then hide the difference.
+        // Before writing, note the validators for which the ledger definitely lacks a signature. A failed write may still reach the disk,
+        // and would then hide the gap. `unreported` keeps these validators until a call succeeds and returns them.
         let lacking = ledger.lacking(&seen);
         let is_superseded = |earlier: &Behind| lacking.iter().any(|behind| behind.key == earlier.key);
         self.unreported.retain(|earlier| !is_superseded(earlier));
         self.unreported.extend(lacking);
-        // The write also finds validators for which the ledger only may be behind. `lacking` has covered the certain cases.
+        // `reconcile` writes the marks. It returns the validators that are definitely behind, and those that are possibly behind. The first
+        // group is already in `unreported`, so add only the second.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         self.unreported.extend(reconciled.into_iter().filter(|behind| !behind.is_certain()));
         for (key, mark) in seen {
@@ -268,13 +275,14 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Opens the ledger's file again, and restores what this process knows.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // Keep the record of what earlier processes signed. Otherwise this process's own signatures would count as theirs.
+        // A freshly opened ledger attributes all its records to earlier processes, even the records of this process. Peers' reports are
+        // compared with what earlier processes signed, so the extra records could hide a gap. Restore the original attribution.
         let continued = reopened.continuing(self.inherited.clone());
         self.restore(continued)
     }
 
-    /// Writes the validators' highest signed epochs and slots, and the key shares' last epoch, into a reopened ledger. The ledger needs
-    /// these values if an older copy has replaced its file.
+    /// Writes what this process knows into a reopened ledger, in case an older copy has replaced the file. That is each validator's highest
+    /// signed epochs and slot, and both limits on the key shares: the proven expiry, and the last epoch that a ceremony has set.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
@@ -282,9 +290,9 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             ledger.expire(expiry).map_err(|error| error.to_string())?;
         }
         if let Some(handover) = self.promised_handover {
-            let promised = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
+            let acceptance = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
             // The ledger refuses the last epoch if it has a signature from a later epoch.
-            promised.map_err(|epoch| {
+            acceptance.map_err(|epoch| {
                 format!(
                     "it has signed in epoch {epoch}, after its key shares expired in epoch {}",
                     handover.last_epoch
@@ -298,19 +306,20 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                 validators,
                 "an older copy replaced the slashing ledger while this node was running; the missing records are restored"
             );
+            // The next `fast_forward` reports these validators to the node.
             self.unreported.extend(behind);
         }
         Ok(ledger)
     }
 }
 
-/// Caps the epochs and the slot of `mark` at one epoch after the present.
+/// Caps the epochs and the slot of `mark` so that they lie at most one epoch in the future.
 ///
 /// The ledger signs nothing below a mark, and never lowers a mark. So a mark far in the future would stop its validator permanently. An
 /// honest node never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
-    // The limits are the highest target epoch and slot that can have been signed by then.
+    // `FormerSignatures::by` gives the highest target epoch and slot that can have been signed by a given slot.
     let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
     let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
         source: epochs.source.min(limits.last_target()),

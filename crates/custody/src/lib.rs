@@ -2,13 +2,13 @@
 //!
 //! ```text
 //!   CustodyHandle ─request─► Custody ──► the ledger's thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
-//!                            │ sign: blocks and attestations only if that file has them
+//!                            │ sign: a block or an attestation only if the ledger has recorded it
 //!                            ▼
 //!   keystores ─────────► NodeKeyring ──► partial signatures
 //!
 //!   SigningPermit ──┐  blocks, attestations
-//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote one, or a command's Keyring
-//!   no proof ───────┘  other messages of duties
+//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote signer, or a local Keyring
+//!   nothing ────────┘  other messages of duties need no authorization
 //!
 //!   keystores, parcels ◄──► NodeShares ◄──► KeyCeremony     its inputs are in a CeremonyJournal, encrypted, until the keys are made
 //!   a ceremony's commands ───► handover                     the ledger promises the last epoch of the old shares
@@ -19,8 +19,8 @@
 //! The crate creates an empty ledger only when its caller asks for one. No error or log line contains a secret. `xtask/src/keys.rs` lists
 //! the files of other crates that see a secret key.
 //!
-//! Terms: the *ledger file* is the signing history on disk, and its *owner* is the network and the cluster lock that a node runs. A *key
-//! share* is this node's part of a validator's *whole key*, which no node ever has. A *parcel* is an encrypted backup of a node's key
+//! Terms: the *ledger file* is the signing history on disk. The file's *owner* is the network and the cluster lock that it belongs to. A
+//! *key share* is this node's part of a validator's *whole key*, which no node ever has. A *parcel* is an encrypted backup of a node's key
 //! shares.
 //!
 //! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`request`], [`Custody`], [`SqliteStore`] and the tables in

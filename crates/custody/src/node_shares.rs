@@ -100,8 +100,8 @@ impl NodeShares {
     /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
     /// parsed appendix.
     ///
-    /// The caller must not see the shares. With too low a count, the remaining shares would become part of the appendix. So this function
-    /// never returns the appendix as raw bytes.
+    /// [`NodeShares`] hides the secret keys from the caller. A caller could pass too low a `share_count`, which would make the remaining
+    /// shares part of the appendix. So this function never returns the appendix as raw bytes.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

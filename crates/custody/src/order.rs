@@ -44,7 +44,8 @@ pub struct SigningOrder {
     until: Instant,
 }
 
-/// A message to sign with a validator's key share. The fields are private, so the signing root always matches the message.
+/// One message of a [`SigningOrder`], to be signed with a validator's key share. The fields are private, so the signing root always matches
+/// the message.
 #[derive(Clone, Debug)]
 pub struct OrderedMessage {
     key: GroupKey,
@@ -94,7 +95,8 @@ impl OrderedMessage {
 
     /// Returns the item that the ledger must permit, if the message is a block or an attestation.
     ///
-    /// A [`Signed::BlockRoot`] has no item, and so is never signed. Without the block, nothing proves that the given slot is correct.
+    /// A [`Signed::BlockRoot`] needs a permit as a block does, but has no item, and so is never signed. Without the block, nothing proves
+    /// that the slot beside the root is correct.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -110,7 +112,7 @@ impl OrderedMessage {
 /// Everything that a key share signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// A message of a duty, or an exit.
+    /// A message of a duty, or an exit. Despite its name, [`Signed`] holds only the message and no signature.
     Duty(Signed),
     /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
     /// root.
@@ -121,7 +123,7 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// A message cannot be signed without a permit of the ledger, or without the operator's consent.
+/// The error for a message that lacks the authorization that its kind needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NeedsAuthorization {
     /// The message is a block or an attestation, and needs a permit of the ledger.
@@ -188,11 +190,11 @@ impl SigningOrder {
         }
     }
 
-    /// Creates an order of those `messages` that the permit grants, and drops the other messages.
+    /// Creates a signing order with the `messages` that the permit grants, and drops the other messages.
     ///
-    /// The ledger cannot check that a signing root matches the epochs or the slot that come with the root. A caller could get a permit for
-    /// a slashable message by stating harmless epochs. So a grant counts only if the message itself has the granted root, and the granted
-    /// epochs or slot.
+    /// The ledger cannot check that a signing root matches the epochs or the slot that come with the root. A dishonest caller could
+    /// therefore get a permit for a slashable message by stating harmless epochs. So a grant counts only if the message itself has the
+    /// granted root, and the granted epochs or slot.
     pub fn permitted(permit: SigningPermit, messages: Vec<OrderedMessage>, until: Instant) -> SigningOrder {
         let mut granted: BTreeMap<GroupKey, Item> =
             permit.granted().iter().map(|item| (item.key, *item)).collect();
@@ -208,7 +210,7 @@ impl SigningOrder {
         SigningOrder { messages: permitted, until }
     }
 
-    /// The messages, in the order of the signatures.
+    /// The messages to sign. A signer returns its signatures in the same sequence.
     pub fn messages(&self) -> &[OrderedMessage] {
         &self.messages
     }

@@ -3,8 +3,8 @@
 //! A [`Request`] may come from an untrusted caller. No sequence of requests can obtain a slashable pair of signatures, an exit, or a
 //! signature after the key shares' last epoch.
 //!
-//! The privileged operations are methods of [`Custody`], and no request reaches them. Their callers are the keeper, which is the process
-//! that holds the shares, and the keeper's control socket.
+//! The privileged operations are methods of [`Custody`], and no request reaches them. Only the keeper calls them, either by itself or for a
+//! command on its control socket. The keeper is the process in which [`Custody`] runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -122,6 +122,7 @@ impl SharedState {
             Request::Check(items) => {
                 self.ask(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
             }
+            // `Permit` records the items. `PermitToSign` only confirms that items are already recorded.
             Request::Permit(items) => {
                 self.ask(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
             }
@@ -129,18 +130,19 @@ impl SharedState {
                 let result = self.ask(|reply| Message::PermitToSign(items, reply)).await?;
                 Some(Answer::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
             }
-            Request::Sign(wanted) => self.sign(wanted).await.map(Answer::Signed),
+            Request::Sign(messages) => self.sign(messages).await.map(Answer::Signed),
             Request::SetSlashed(validators) => notify(Message::Slashed(validators)).await,
             Request::Expire(last) => notify(Message::Expire(last)).await,
-            Request::FastForward(seen) => {
-                self.ask(|reply| Message::FastForward(seen, reply)).await.map(Answer::Behind)
+            Request::FastForward(watermarks) => {
+                self.ask(|reply| Message::FastForward(watermarks, reply)).await.map(Answer::Behind)
             }
             Request::PromisedHandover => self.ask(Message::PromisedHandover).await.map(Answer::Handover),
             Request::Compact => notify(Message::Compact).await,
         }
     }
 
-    /// Signs each message with the shares of its validators.
+    /// Signs each message with the shares of its validators. Returns `None` if the keyring or the chain's spec is not set yet, or if
+    /// signing panics.
     ///
     /// The caller is not trusted. This function computes the signing roots itself, and signs a block or an attestation only if the ledger
     /// has recorded it on disk.
@@ -148,28 +150,30 @@ impl SharedState {
         let keyring = Arc::clone(self.keyring.get()?);
         let spec = self.spec.get()?;
         let with_roots: Vec<_> =
-            wanted.into_iter().map(|(bare, keys)| (bare, bare.signing_root(spec), keys)).collect();
+            wanted.into_iter().map(|(message, keys)| (message, message.signing_root(spec), keys)).collect();
         let granted = self.recorded_items(&with_roots).await;
         let sign_all = move || {
             with_roots
                 .iter()
-                .map(|(bare, root, keys)| sign_if_permitted(&keyring, &granted, bare, *root, keys))
+                .map(|(message, root, keys)| sign_if_permitted(&keyring, &granted, message, *root, keys))
                 .collect()
         };
         tokio::task::spawn_blocking(sign_all).await.ok()
     }
 
-    /// Asks the ledger which of the wanted blocks and attestations it has recorded on disk.
+    /// Asks the ledger which of the wanted blocks and attestations it has recorded on disk. Each entry of `wanted` is a message, its
+    /// signing root, and the validators that are to sign it.
     async fn recorded_items(&self, wanted: &[(ReducedMessage, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
-        for (bare, signing_root, keys) in wanted {
-            let Some((duty, what)) = bare.ledger_entry() else { continue };
+        for (message, signing_root, keys) in wanted {
+            let Some((duty, what)) = message.ledger_entry() else { continue };
             let items = keys.iter().map(|key| Item { key: *key, what, signing_root: *signing_root });
             by_duty.entry(duty).or_default().extend(items);
         }
         let mut granted = BTreeSet::new();
         for (duty, items) in by_duty {
             let request = slashing::Request { duty, items };
+            // `PermitToSign` records nothing. It grants exactly the items that the ledger has already recorded and still permits.
             if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }
@@ -188,30 +192,31 @@ impl SharedState {
 /// The blocks and attestations that the ledger allows to be signed, each with its validator and its signing root.
 type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
-/// Signs `root`, the signing root of `bare`, for each validator in `keys` that may sign it.
+/// Signs `root`, the signing root of `message`, for each validator in `keys` that may sign it.
 ///
 /// A block or an attestation must be in `granted`. Any other message must be of a kind that cannot lose stake or move funds.
 fn sign_if_permitted(
     keyring: &Keyring,
     granted: &Granted,
-    bare: &ReducedMessage,
+    message: &ReducedMessage,
     root: Root,
     keys: &[GroupKey],
 ) -> Signatures {
-    let is_permitted = |key: &GroupKey| match bare.ledger_entry() {
-        Some((_, what)) => granted.contains(&(*key, what, root)),
-        None => bare.is_harmless(),
+    let is_permitted = |key: &GroupKey| match message.ledger_entry() {
+        Some((_, signable)) => granted.contains(&(*key, signable, root)),
+        None => message.is_harmless(),
     };
     let (hashed, signatures) = keyring.sign_root(root, keys.iter().filter(|key| is_permitted(key)));
+    // `signatures` has one entry for each permitted key, in the order of `keys`. The entry is `None` if the keyring lacks that share.
     let mut signatures = signatures.into_iter();
-    let mut each = Vec::with_capacity(keys.len());
+    let mut results = Vec::with_capacity(keys.len());
     for key in keys {
         if is_permitted(key) {
             let signature = signatures.next().flatten();
-            each.push(signature.map(Point).ok_or(Denial::NoShare));
+            results.push(signature.map(Point).ok_or(Denial::NoShare));
         } else {
-            each.push(Err(Denial::NotPermitted));
+            results.push(Err(Denial::NotPermitted));
         }
     }
-    Signatures { hashed: hashed.map(|hashed| Point(hashed.to_point())), each }
+    Signatures { hashed: hashed.map(|hashed| Point(hashed.to_point())), each: results }
 }

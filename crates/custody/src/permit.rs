@@ -1,5 +1,5 @@
-//! The permit that signing requires. Any ledger can return a [`Permit`], even an in-memory ledger, but only a ledger file grants a
-//! [`SigningPermit`] for key shares.
+//! [`SigningPermit`], which signing requires. A plain [`Permit`] is only a ledger's verdict, and may come from an in-memory ledger. For key
+//! shares, only a ledger file grants a [`SigningPermit`].
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Refusal, Request, Store};
@@ -54,7 +54,8 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // `permit_again` grants only the items that are already recorded. The records are on disk, so every validator may sign.
+        // `permit_again` grants only the items that are already recorded. This store keeps its records on disk, so the filter of validators
+        // lets all granted items through.
         let recorded = ledger.permit_again(request)?;
         Ok(SigningPermit::new(&recorded, |_validator| true))
     }

@@ -1,4 +1,5 @@
-//! The requests to a node's custody, and their answers. Both are plain data, so they can be sent to another process.
+//! The requests to [`Custody`](crate::Custody), which holds a node's key shares and its ledger, and the answers. Both are plain data, so
+//! they can be sent to another process.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +73,8 @@ pub enum Denial {
     NotPermitted,
 }
 
-/// A curve point that is serialised in uncompressed form. Decompressing all signatures of a busy slot would take milliseconds.
+/// A signature or a hashed message, serialised as an uncompressed curve point. Decompressing all points of a busy slot would take
+/// milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Point(pub Signature);
 

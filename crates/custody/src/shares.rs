@@ -34,7 +34,7 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// A keystore cannot be opened. A keystore that does not belong to the lock is an error only if some validator's share is missing.
+    /// Fails if a keystore cannot be opened. Also fails if a validator's share is missing while some keystore does not belong to the lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;

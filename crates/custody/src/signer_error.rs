@@ -83,7 +83,7 @@ pub enum SignerError {
         /// The signer's error message.
         message: String,
     },
-    /// The remote signer refuses the kinds of messages that Gloas brings.
+    /// The remote signer refuses the kinds of messages that are new in the Gloas fork.
     #[error(
         "the remote signer {signer} refuses a message of Gloas with status {status} ({message}). From that fork on it would sign \
          no payloads, votes on payloads or proposer preferences: update it to a release that knows Gloas on this network \
@@ -118,7 +118,7 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// This release has no remote signer request for this kind of message.
+    /// This release of Phalanx cannot ask a remote signer to sign this kind of message.
     #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
     NoRequest {
         /// The signer's URL.

@@ -1,9 +1,11 @@
 //! Announcements are the ceremony's consistent broadcast. An operator sends one message to all peers, and a peer accepts the message only
 //! if every operator has signed (*endorsed*) it.
 //!
+//! In the diagram, capitalised names are the ceremony's inputs and outputs.
+//!
 //! ```text
 //!  ours     Encode ─► Encoded ─► AskEndorsement to each ─► Endorsement of each ─► Announce to each
-//!  theirs   Endorse ─► signed, unless we have signed another one before ─► Announced ─► checked ─► accepted
+//!  theirs   Endorse ─► we sign, unless we have signed a different one ─► Announced ─► we check and accept it
 //! ```
 //!
 //! An operator endorses only one announcement per peer and topic, so two different announcements cannot both collect all signatures. A peer

@@ -22,8 +22,8 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output is one of the last outputs of a finished or failed ceremony. A restarted node drops the other outputs of its replayed
-/// journal, but must carry out these outputs.
+/// Whether the output is one of the last outputs of a finished or failed ceremony. After a restarted node has replayed its journal, it must
+/// carry out the final outputs. It drops all other outputs of the replay.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -35,15 +35,15 @@ pub fn is_final_output(output: &Output) -> bool {
 /// 1. Create the ceremony with [`new`](Ceremony::new), and keep the seed secret: this node's secret polynomials derive from it.
 /// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. Write each input to a journal first, so that a
 ///    restarted node cannot contradict what it has sent.
-/// 3. Carry out the outputs, and respond with the input that an output's documentation names. Respond to [`Output::Encode`] at once; that
+/// 3. Carry out the outputs. If an output needs a response, its documentation names the input. Respond to [`Output::Encode`] at once; that
 ///    response needs no entry in the journal. Pass [`Input::HandoverPromised`] and [`Input::Stored`] only when the promise or the result
 ///    is on disk.
 /// 4. Decide how long to wait. The ceremony has no timeouts, and [`waiting`](Ceremony::waiting) names the missing operators. Once
 ///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
 ///    and need this node to finish.
 ///
-/// After a crash, create the ceremony with the same plan and seed, and replay the journal without carrying out the outputs. Then step with
-/// [`Input::Restarted`], pass the collected outputs to [`resume`](Ceremony::resume), and carry out the outputs that remain.
+/// After a crash, create the ceremony with the same plan and seed. Replay the journal and then [`Input::Restarted`], and collect the
+/// outputs without carrying them out. [`resume`](Ceremony::resume) reduces that list to the outputs that are still due. Carry those out.
 ///
 /// # What the ceremony promises
 ///
@@ -97,13 +97,14 @@ impl Ceremony {
             return;
         }
         let applied = self.apply_input(input, out);
-        // Once the lock is complete, a peer's bad message must not make the ceremony fail.
+        // Once the lock is complete, a peer's bad message must not make the ceremony fail. So from then on, any error of an input is
+        // ignored.
         let is_lock_complete = self.stage >= Stage::Storing;
         let result = if is_lock_complete { Ok(()) } else { applied };
         if let Err(failure) = result.and_then(|()| self.advance(out)) {
             self.is_over = true;
-            // Our ledger may have promised to stop the old shares. If this node has not signed the new lock, nobody can complete that lock.
-            // The promise can then be withdrawn safely.
+            // Our ledger may have promised that the old shares sign nothing after a last epoch. If this node has not signed the new lock,
+            // nobody can complete that lock. The promise can then be withdrawn safely.
             let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
             if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
@@ -115,11 +116,12 @@ impl Ceremony {
     /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
     /// that are still due.
     ///
-    /// Keeps the outputs that end the ceremony, and repeats the unanswered requests to the caller. Messages for peers are dropped, because
-    /// the ceremony resends them when a peer reconnects.
+    /// Keeps the outputs that end the ceremony, and repeats each request that the caller has not answered yet. Messages for peers are
+    /// dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
-        // Always report the current step. A peer may be waiting for that report, even if this node has finished.
+        // Always report the *step*, which is the current stage's number on the wire. A peer may be waiting for that report, even if this
+        // node has finished.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
@@ -145,11 +147,11 @@ impl Ceremony {
     /// Returns this node's key shares for a finished lock that another operator has supplied, or `None` if this ceremony did not make that
     /// lock.
     ///
-    /// A verified lock proves that all operators have their shares. So a node that missed the last stages of the ceremony can finish with
-    /// that lock.
+    /// The caller must have verified the lock. A valid lock proves that all operators have their shares. So a node that missed the last
+    /// stages of the ceremony can finish with that lock.
     pub fn shares_of(&self, lock: &Lock) -> Option<Vec<SecretKey>> {
         let position = usize::from(self.plan.share_of(self.plan.me())?.number()) - 1;
-        let our_keys = self.draft.signers(SignedObject::LockHash);
+        let our_keys = self.draft.all_keys();
         if our_keys.is_empty() || lock.validators.len() != our_keys.len() {
             return None;
         }
@@ -344,7 +346,8 @@ impl Ceremony {
                 // Before this node signs the lock, its ledger must promise that the old shares sign nothing after their last epoch.
                 // Otherwise old and new shares could sign in the same epoch.
                 match self.handover.epoch_to_promise(&self.plan) {
-                    Some(handover) => out.push(Output::PromiseHandover(handover)),
+                    // This node signs the lock later, when `Input::HandoverPromised` arrives.
+                    Some(last_epoch) => out.push(Output::PromiseHandover(last_epoch)),
                     None => self.sign(out),
                 }
             }
@@ -384,6 +387,8 @@ impl Ceremony {
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {
+            // The last epoch is computed from the old operators' reports of their latest signed epochs. Begin to broadcast our report, and
+            // check the reports that have arrived.
             if let Some(report) = self.handover.report(&self.plan, session) {
                 self.announcements.encode(report, out);
             }
@@ -469,8 +474,7 @@ impl Ceremony {
 
     fn result(&self) -> Option<CeremonyResult> {
         let lock = self.draft.lock()?.clone();
-        let shares =
-            self.draft.signers(SignedObject::LockHash).iter().map(|keys| keys.secret.clone()).collect();
+        let shares = self.draft.all_keys().iter().map(|keys| keys.secret.clone()).collect();
         Some(CeremonyResult { lock, shares, last_old_epoch: self.last_old_epoch() })
     }
 

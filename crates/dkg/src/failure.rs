@@ -41,7 +41,7 @@ pub enum Cause {
     /// An announcement without the signatures of all operators.
     #[error("it announces {0} that not all operators have endorsed")]
     NotEndorsed(Topic),
-    /// An announcement that this node has not endorsed in this attempt.
+    /// An announcement that this node does not remember endorsing. It may stem from an earlier attempt at the same ceremony.
     #[error(
         "it announces {0} of an earlier attempt: it lies, or this node restarted without its journal; then all operators \
          have to start over"
@@ -82,8 +82,8 @@ pub enum Cause {
     /// A message without a valid signature by the operator's key for the ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
-    /// The operator's message is not allowed. For example, the message claims a different sender, or names an operator that does not take
-    /// part.
+    /// The operator has sent a message that its role does not allow. For example, the message claims a different sender, names an operator
+    /// that does not take part, or is one message too many.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.

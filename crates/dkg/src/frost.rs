@@ -171,7 +171,7 @@ impl Frost {
         &self.computed
     }
 
-    /// The operators whose messages are missing.
+    /// The operators whose messages are missing in the earliest round that is not complete.
     pub(crate) fn missing(&self) -> Vec<PeerIndex> {
         let dealers = self.missing_deals();
         if dealers.is_empty() { self.claims.missing(self.operators()) } else { dealers }
@@ -207,7 +207,8 @@ impl Frost {
                 return Err(Failure { culprits, cause: Cause::Share(validator) });
             }
         }
-        // If every dealer's share is valid, a sum can still be zero. The conversions below report that case.
+        // Even if every dealer's share is valid, a sum can be zero. No dealer is then named above, and one of the following `map_err` calls
+        // reports the failure.
         let zero_share =
             |member| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
         let sum = summed_commitment.map_err(Failure::without_culprit)?;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! 1. Each old operator announces the latest epoch in which its shares may have signed (SignedUpTo).
-//! 2. Every operator takes the highest epoch that f + 1 operators have reached, and adds NOTICE_EPOCHS. That is the last epoch.
+//! 2. Every operator skips the f highest announced epochs, which may be lies. The next highest plus NOTICE_EPOCHS is the last epoch.
 //! 3. Each old operator's ledger promises to sign nothing after the last epoch (PromiseHandover).
 //! 4. Only then does the operator sign the new lock.
 //! ```
@@ -15,7 +15,7 @@ use qbft::{PeerIndex, faults};
 use crate::per_operator::PerOperator;
 use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 
-/// How many epochs the old shares may still sign after the ceremony. Operators thus have about an hour to start their nodes with the new
+/// For how many epochs after the ceremony the old shares remain in use. Operators thus have about an hour to start their nodes with the new
 /// lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
@@ -50,7 +50,7 @@ impl HandoverAgreement {
     /// Returns the announcement of our last signed epoch. Returns `None` if our ledger has not answered yet, or if we have already
     /// announced the epoch.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
-        // A node reports its last signed epoch only once, or two peers could compute different handovers.
+        // A node reports its last signed epoch only once. With two different reports, peers could compute different last epochs.
         if self.signed_up_to.of(plan.me()).is_some() {
             return None;
         }
@@ -67,8 +67,10 @@ impl HandoverAgreement {
         from: PeerIndex,
         (epoch, session): (Epoch, Digest),
     ) -> Result<(), Cause> {
+        // In a resharing, the dealers are the holders of old shares.
         let may_report = plan.has_handover() && plan.is_dealer(from);
         if !may_report {
+            // This cause covers any message that the sender's role does not allow.
             return Err(Cause::OperatorIndex);
         }
         self.signed_up_to.insert_if_absent(from, (epoch, session));
@@ -77,15 +79,15 @@ impl HandoverAgreement {
 
     /// Checks that each report was made for this ceremony, and by the operator that sent it.
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
-        for (peer, (_, reported_session)) in self.signed_up_to.iter() {
-            if *reported_session != hash_session_and_reporter(&session, peer) {
+        for (peer, (_, reported_hash)) in self.signed_up_to.iter() {
+            if *reported_hash != hash_session_and_reporter(&session, peer) {
                 return Err(Failure::by(peer, Cause::Session));
             }
         }
         Ok(())
     }
 
-    /// The operators whose report is missing.
+    /// The holders of old shares that have not reported their last signed epoch yet.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         if plan.has_handover() { self.signed_up_to.missing(plan.dealers()) } else { Vec::new() }
     }
@@ -126,9 +128,10 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the failure for a last epoch that is too early. `signed` is the latest epoch in which the old shares have signed.
+    /// Returns the failure for a handover that comes too late: the old shares have already signed in the epoch `signed`, which is after the
+    /// agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
-        // The ledger is asked only after the last epoch is agreed, so the fallback is never used.
+        // This failure is the ledger's answer to an agreed last epoch. So that epoch is known here, and the fallback is never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
@@ -143,8 +146,9 @@ impl HandoverAgreement {
 
 /// Hashes the ceremony's session together with the reporting operator.
 ///
-/// An endorsed announcement does not name its sender. Without this hash, a liar could send an honest operator's report to some peers as the
-/// liar's own report, and a different report to other peers. The peers would then compute different last epochs.
+/// An endorsed announcement does not name its sender. Without this hash, a liar could copy an honest operator's report with all its
+/// endorsements, and present the copy to some peers as its own. The liar could send a different report to the other peers. The peers would
+/// then compute different last epochs.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

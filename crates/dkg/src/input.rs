@@ -90,7 +90,8 @@ pub enum Input {
     SignedUpTo(Epoch),
     /// The ledger has durably stored the promise that [`Output::PromiseHandover`](crate::Output::PromiseHandover) asked for.
     HandoverPromised,
-    /// The ledger cannot promise the handover: old shares have signed in this later epoch.
+    /// The ledger refuses the agreed last epoch of the old shares, because they have already signed after it. The field is the epoch in
+    /// which they signed.
     HandoverTooLate(Epoch),
     /// The result is on disk.
     Stored,

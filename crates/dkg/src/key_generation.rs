@@ -21,6 +21,8 @@ impl KeyGeneration {
     /// There is one exception: when Phalanx nodes alone add validators, they use FROST. The reason is that Charon's variant of Pedersen
     /// lets a few colluding operators choose and learn a new key.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
+        // The exception is the second condition. `is_phalanx_only` is false for a new cluster, so it matters only when validators are
+        // added.
         let definition_needs_pedersen =
             plan.definition.dkg_algorithm == "pedersen" && !plan.is_phalanx_only();
         if plan.is_reshare() || definition_needs_pedersen {

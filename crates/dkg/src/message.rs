@@ -31,7 +31,8 @@ pub enum Topic {
     NodeSignature,
     /// Pedersen: the operator's ephemeral key.
     PedersenKeys,
-    /// The last epoch in which old shares may have signed. Charon does not know this topic and is never asked to endorse it.
+    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not know this topic, so no Charon node
+    /// is asked to endorse such a report.
     SignedUpTo,
 }
 
@@ -74,7 +75,7 @@ impl Announcement {
 pub struct FrostCommitment {
     /// The validator's position among the new validators, from 0.
     pub validator: u32,
-    /// The proof of knowledge for the first point.
+    /// The proof that the dealer knows the secret key of the first point in `commitment`.
     pub proof: Proof,
     /// Compressed points, as many as the threshold.
     pub commitment: Vec<[u8; 48]>,
@@ -114,7 +115,7 @@ pub struct EndorsedAnnouncement {
 /// A dealer's share for one member and one validator. `Debug` does not print the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Share {
-    /// The validator's position among the new validators, from 0.
+    /// The validator's position among the validators that this ceremony creates, from 0.
     pub validator: u32,
     /// The value of the dealer's polynomial at the member's share number, big-endian.
     pub secret: Zeroizing<[u8; 32]>,

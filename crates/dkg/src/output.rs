@@ -32,7 +32,7 @@ pub enum Output {
     },
     /// Endorse a peer's announcement.
     Endorse {
-        /// The request, from the input.
+        /// The ID of the peer's request, copied from the input that asked for the endorsement.
         request_id: RequestId,
         /// This node's signature of the announcement's digest.
         signature: [u8; 65],
@@ -89,7 +89,7 @@ pub struct CeremonyResult {
     pub lock: Lock,
     /// The node's share of each validator, in the lock's order.
     pub shares: Vec<SecretKey>,
-    /// The last epoch in which the replaced shares may sign. If a resharing has no such epoch, all nodes must be stopped for two epochs
-    /// before the new shares are used.
+    /// The last epoch in which the replaced shares may sign. A resharing with Charon nodes has no such epoch. In that case, all nodes must
+    /// be stopped for two epochs before the new shares are used.
     pub last_old_epoch: Option<Epoch>,
 }

@@ -48,7 +48,8 @@ pub(crate) struct Pedersen {
     current: Range<usize>,
     /// The range of `instances` in the previous batch. A slower peer may still be working on that batch.
     previous: Range<usize>,
-    /// Messages that arrived before we knew all ephemeral keys. Each peer may send at most two per validator of the first batch.
+    /// Messages that arrived before we knew all ephemeral keys. Validators are processed in batches. For each validator of the first batch,
+    /// a peer may send two early messages: its deals and its responses.
     early_messages: Vec<(PeerIndex, PedersenMessage)>,
     share_keys: BTreeMap<PeerIndex, ShareKeys>,
     generated: Vec<Keys>,
@@ -58,7 +59,7 @@ pub(crate) struct Pedersen {
 #[derive(Debug, Default)]
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
-    /// How many times the peer has announced that it receives no share.
+    /// How many times the peer has announced that it receives no share. A leaving peer announces this once per validator.
     no_share_count: usize,
 }
 
@@ -119,8 +120,10 @@ impl Pedersen {
             self.share_keys.entry(from).or_default().take(key, plan.validators() as usize);
             return Ok(());
         }
-        // A valid message has at most one entry per operator. A longer message must name operators that do not take part.
-        if message.entries() > plan.members().len().max(plan.operators().into()) {
+        // A valid message has at most one entry per operator. The cluster may grow or shrink, so allow the larger of the two sizes. A
+        // longer message must name operators that do not take part.
+        let max_entries = plan.members().len().max(plan.operators().into());
+        if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
         }
         let Some(ceremony_keys) = &self.ceremony_keys else {
@@ -138,9 +141,9 @@ impl Pedersen {
         if is_duplicate {
             return Ok(());
         }
-        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses.
-        // Fail instead of dropping a further message. The journal records a message only once, even if the peer resends it. So a replay of
-        // the journal would drop the message for good.
+        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses. Treat a further
+        // message as forbidden, and fail. Dropping it and relying on a resend would be wrong: the journal records only the first copy, so a
+        // replay of the journal would lose the message for good.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
             return Err(Cause::OperatorIndex);
@@ -200,8 +203,9 @@ impl Pedersen {
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
-        let has_begun_current_batch = current.iter().any(|instance| instance.has_received(to));
-        if !has_begun_current_batch {
+        // A message from the peer shows that the peer has begun the current batch.
+        let has_peer_begun_batch = current.iter().any(|instance| instance.has_received(to));
+        if !has_peer_begun_batch {
             // The peer may still be waiting for our last message of each instance in the previous batch.
             for instance in &self.instances[self.previous.clone()] {
                 out.extend(instance.sent().last().map(send));
@@ -235,6 +239,7 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
+        // All ephemeral keys are known, including this node's key. So this node has drawn its ephemeral secret.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
         for (from, message) in std::mem::take(&mut self.early_messages) {
@@ -260,8 +265,9 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // The peer has announced enough keys, but they are not the keys that we computed.
-            if announced.keys.len() >= self.current.end && plan.share_of(peer).is_some() {
+            // If a member has announced enough keys, none is missing. Its keys then differ from the keys that we computed.
+            let has_announced_enough = announced.keys.len() >= self.current.end;
+            if has_announced_enough && plan.share_of(peer).is_some() {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::ShareKeys(peer) });
             }
             missing.push(peer);
@@ -279,8 +285,9 @@ impl Pedersen {
         position: usize,
     ) -> bool {
         let Some(share) = plan.share_of(peer) else {
-            // The peer is leaving, and sends one empty announcement per validator. Only with Charon must this node wait for the empty
-            // announcement. Otherwise Charon would confuse our next deals with it.
+            // The peer is leaving, and sends one empty announcement per validator, in order. So the count shows whether the announcement
+            // for `position` has arrived. Charon would confuse our next deals with that announcement if we did not wait for it. Phalanx
+            // nodes need no such wait.
             return announced.no_share_count > position || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {

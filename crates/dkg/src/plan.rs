@@ -144,7 +144,7 @@ impl Plan {
         self.is_reshare() && self.is_phalanx_only()
     }
 
-    /// Whether no Charon node takes part.
+    /// Whether all participants are known to run Phalanx, and not Charon. The plan of a new cluster has no such knowledge.
     pub(crate) fn is_phalanx_only(&self) -> bool {
         match &self.purpose {
             Purpose::NewCluster => false,

@@ -45,7 +45,7 @@ impl Seed {
         }
     }
 
-    /// 32 random bytes for one purpose.
+    /// Returns 32 random bytes for one purpose. Each `number` gives independent bytes for the same purpose.
     pub(crate) fn draw(&self, purpose: &'static str, number: u32) -> [u8; 32] {
         let mut bytes = [0; 32];
         self.stream(purpose, number)(&mut bytes);

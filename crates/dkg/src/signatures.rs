@@ -53,7 +53,7 @@ impl Signatures {
         self.sets.entry(object).or_default().insert_if_absent(plan.me(), set);
     }
 
-    /// Stores a peer's signatures. If we have already signed and the peer is in our quorum, also decodes them now, while the ceremony is
+    /// Stores a peer's signatures. If we have already signed and the peer [`is_in_quorum`], also decodes them now, while the ceremony is
     /// waiting for other peers anyway.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
@@ -61,6 +61,7 @@ impl Signatures {
         if sets.of(from).is_some() {
             return;
         }
+        // `hashed` gets an entry for an object when this node signs that object.
         let have_we_signed = self.hashed.contains_key(&object);
         // Ignore a decoding error here. `partials` reports all invalid sets together, once every set has arrived.
         if have_we_signed
@@ -162,7 +163,7 @@ impl Signatures {
         keys: &[Keys],
     ) -> Result<Vec<Vec<PartialSignature>>, Failure> {
         let sets = self.sets.get(&object).into_iter().flat_map(PerOperator::iter);
-        // The quorum is a fixed set of a threshold of operators, whose signatures are decoded first.
+        // The quorum consists of exactly `threshold` operators. Their signatures are decoded first.
         let (quorum, others): (Vec<_>, Vec<_>) = sets.partition(|(from, _)| is_in_quorum(plan, *from));
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
@@ -176,7 +177,7 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // The quorum's signatures make it faster to decode those of the remaining operators.
+        // The quorum's signatures determine all other valid signatures. Interpolating those is faster than decompressing them.
         let other_results: Vec<_> = others
             .into_iter()
             .map(|(from, set)| decode_set(plan, keys, (from, set), Some(&partials)))
@@ -203,10 +204,11 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
     }
 }
 
-/// Whether the operator is in *our quorum*, which is a threshold of operators with consecutive share numbers that includes this node.
+/// Whether the operator is in *our quorum*. That quorum consists of `threshold` operators with consecutive share numbers, and includes this
+/// node.
 ///
-/// The quorum's signatures predict the other operators' signatures, which is faster than decoding those signatures. With consecutive share
-/// numbers, the prediction needs no division.
+/// The other operators' signatures are interpolated from the quorum's signatures, and compared with the received bytes. That is faster than
+/// decompressing them. With consecutive share numbers, the interpolation needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
@@ -233,7 +235,8 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 
 /// Decodes an operator's partial signatures, and returns them in the order of `keys`.
 ///
-/// Fails if the set names other validators or has an invalid point. Passing the decoded signatures of a `quorum` makes decoding faster.
+/// Fails if the set names other validators or has an invalid point. `quorum` may hold one list per validator, with the decoded signatures
+/// of `threshold` other operators. The expected signatures can then be interpolated, which is faster than decompressing them.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

@@ -4,15 +4,15 @@
 //! |---|---|
 //! | this one | reads the board of suggestions, and starts the actions that are due |
 //! | `exchange` | asks the peers for their statements, and answers them |
-//! | `signatures` | combines released signatures into registrations and exits |
+//! | `signatures` | combines the approvers' partial signatures into registrations and exits |
 //! | `builders` | puts the cluster's list of builders into effect |
-//! | `ceremony` | holds the ceremony over the node's own connections |
+//! | `ceremony` | runs the key ceremony over the node's own connections |
 //! | `invitations` | serves the invitation of a newcomer |
-//! | `lifecycle` | drives the node lifecycle (`change::lifecycle`): expiry, the switch, leaving, restores, parcels, former shares and the brake |
+//! | `lifecycle` | drives `change::lifecycle`: expiry, the switch, leaving, restores, parcels, former shares and the brake |
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | stores the proofs that a lock was replaced |
-//! | `recovery` | the recovery protocol: exchanges that proof and the parcels, also with nodes that have another lock |
+//! | `recovery` | exchanges those proofs and encrypted backups of key shares (*parcels*), even with nodes that run another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -63,7 +63,7 @@ const TICK: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
-/// node's duties. `brake` carries the engine's latest state of the brake.
+/// node's duties. `brake` carries the engine's latest state of the brake, which halts signing after a slashing.
 pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
@@ -81,6 +81,8 @@ pub(crate) fn tasks(
         ),
         ("the task that follows suggested changes", recovery.clone().then(follow_suggestions).boxed()),
         (
+            // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares. `recovery::run` returns if its host
+            // cannot start. The task must not end even then, so it waits forever.
             "the task that exchanges ends and parcels",
             recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
@@ -153,7 +155,8 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // Exits are recorded before the sweep drops old suggestions. A node that was offline may only just have learned their outcome.
+        // The sweep drops old suggestions. A node that was offline may only just have learned that an old suggestion released exits. So
+        // record the exits first.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -179,12 +182,13 @@ impl Changes<'_> {
             }
         }
         for id in closed {
+            // The consent and the signatures are in one file, which this call deletes.
             self.stored.drop_held_signatures(id);
         }
     }
 
-    /// Writes to the record of exits who has received signatures of exits through the board's suggestions. The board is deleted at the
-    /// switch to the next lock, but these signatures stay valid.
+    /// Records which operators have received signatures of exits through the suggestions on the board. The board is deleted at the switch
+    /// to the next lock, but these signatures stay valid.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
@@ -215,8 +219,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Puts the partial signatures that the operator made when approving on the board. If they are unusable, puts a statement of
-    /// failure there instead.
+    /// Publishes this operator's partial signatures on the board. `phalanx approve` made them, and the node has held them back until now.
+    /// If they are unusable, puts a statement of failure there instead.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
         let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
@@ -242,6 +246,7 @@ impl Changes<'_> {
     /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         // The sandbox hides the key shares, which a ceremony needs. The node lifecycle first restarts the node outside the sandbox.
+        // `open` is the reason why the node runs outside the sandbox.
         let is_sandboxed = self.recovery.context.open.is_none();
         if is_sandboxed {
             return Ok(());
@@ -282,7 +287,8 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // A leaving operator reports the change too. If many operators leave, the remaining operators are too few to prove the change.
+        // A leaving operator reports the change too. If many operators leave, the remaining operators are too few to prove the change. A
+        // report without a last epoch would wrongly say that the key shares are unchanged, so the epoch must be known.
         if last_epoch.is_some() {
             let report = self.stored.board.report_change(id, last_epoch, now).ok();
             self.store(report)?;

@@ -57,8 +57,8 @@ pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// Signals that the node has read its files and bound its ports. Cancelling the token gives the signal, and means success. There is no
-    /// signal while another process uses the ledger.
+    /// This token is cancelled to signal success: the node has read its files and bound its ports. If another process uses the ledger, this
+    /// start is going to fail, so the token is not cancelled.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -68,7 +68,8 @@ pub(crate) struct Keeper {
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
-    /// Lets only one parcel be encrypted at a time, because each parcel decrypts all keystores, which takes much memory.
+    /// Held while a *parcel*, an encrypted backup of the key shares, is made. Making a parcel requires decrypting all keystores, which
+    /// takes much memory. So only one is made at a time.
     sealing: tokio::sync::Mutex<()>,
 }
 
@@ -76,8 +77,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock. The reference is weak, because a cluster lock can take megabytes. The keeper of a confined node rereads the file
-    /// when a request needs it.
+    /// The cluster lock, which can take megabytes. The reference is weak, so that the keeper does not hold that memory for itself. An
+    /// unconfined node shares this process, and keeps the lock alive. Otherwise the keeper rereads the file when a request needs it.
     lock: Weak<Lock>,
 }
 
@@ -150,9 +151,10 @@ impl Keeper {
                 Ok(lock_rotation::leave(&self.config.replaced_paths(), &lock, &member.key.public_key())?)
             })),
             Request::Usage => {
-                let processor =
+                let cpu_time =
                     telemetry::usage::Usage::alone(std::process::id()).unwrap_or_default().processor;
-                Ok(Answer::Usage { processor, logged: self.config.log_counters.take_news() })
+                let logged_since_last_request = self.config.log_counters.take_news();
+                Ok(Answer::Usage { processor: cpu_time, logged: logged_since_last_request })
             }
             Request::AwaitStop => {
                 self.stop.cancelled().await;
@@ -167,21 +169,23 @@ impl Keeper {
                 self.close().await;
                 Ok(Answer::Done)
             }
-            Request::End(ended) => {
-                self.ended.get_or_init(|| ended);
+            Request::End(exit_reason) => {
+                // Keep only the node's first report of why it exits.
+                self.ended.get_or_init(|| exit_reason);
                 Ok(Answer::Done)
             }
         }
     }
 
-    /// Signals that the node is prepared, unless another process uses the ledger.
+    /// Tells the code that started the node that the node is prepared. If another process uses the ledger, this start is going to fail, so
+    /// there is no signal.
     fn signal_prepared(&self) {
         let is_ledger_ours = self.opened.get().is_some();
         let is_used_by_other = !is_ledger_ours && custody::SqliteStore::is_in_use(self.config.data.ledger());
         if is_used_by_other {
             return;
         }
-        // Cancelling the token wakes the tasks that wait for the signal.
+        // Nothing is aborted here. Cancelling the token only wakes the task that waits for the signal.
         self.prepared.cancel();
     }
 
@@ -253,8 +257,9 @@ impl Keeper {
         if let Some(last) = expiry_proofs.last_epoch() {
             custody.expire(last).await;
         }
-        // Mark the void changes in the format of older releases too, so that they stay void after a downgrade. Ignore a failure, because
-        // the next start tries again.
+        // `expiry_proofs` also lists the changes that the cluster has abandoned. Older releases read those changes from separate files.
+        // Write these files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries
+        // again.
         let _ = store::ends::note_void_for_older_releases(data, &expiry_proofs);
         ChainFile::of(data).write_at_start(&chain)?;
         // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
@@ -278,6 +283,7 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
+            // `uses` counts the notifications that more shares are usable. `are_open` says at the end whether any share is usable.
             let on_usable = || sender.send_modify(|progress| progress.uses += 1);
             let on_report = || sender.send_modify(|progress| progress.reports += 1);
             let has_any_share = keystores.decrypt(on_usable, on_report);
@@ -313,7 +319,8 @@ impl Keeper {
         let member = self.member()?;
         let data = &self.config.data;
         let keys = recovery::read_keys(data);
-        // Assume that a parcel exists already, which allows the keys of all backups.
+        // `recipients` normally leaves out the backups of the current lock. It includes them if an existing parcel has to be overwritten.
+        // That parcel may be at a peer, which the keeper cannot check. So assume that a parcel exists, which gives the longest list.
         let has_parcel = true;
         let allowed = keys.recipients(member.lock_hash, has_parcel);
         // Encrypt only to the recovery keys of this node's backups. Otherwise an intruder could name its own key and get the shares.
@@ -332,8 +339,8 @@ impl Keeper {
 
     /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
     ///
-    /// The node also waits for its peers before it asks for the deletion. The keeper cannot verify what the peers said, so it relies only
-    /// on the two conditions above.
+    /// Before the node asks for the deletion, it also waits until its peers report a backup. The keeper cannot verify those reports, so it
+    /// relies only on the two conditions above.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -397,8 +404,8 @@ pub(crate) fn read_files(
     config.validator_keys_dir.as_deref().map(read).transpose()
 }
 
-/// Whether this is Phalanx's first start in the directory of a Charon node. That is the case if the settings say so, and the directory has
-/// no trace of an earlier Phalanx run.
+/// Whether this is Phalanx's first start in the directory of a Charon node. That is the case if `config.is_after_charon` says that Charon
+/// ran there, and the directory has no trace of an earlier Phalanx run.
 pub(crate) fn begins_after_charon(config: &Config) -> Result<bool, Error> {
     Ok(config.is_after_charon && ledger_setup::trace_of_phalanx(&config.data)?.is_none())
 }

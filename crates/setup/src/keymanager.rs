@@ -92,8 +92,8 @@ impl KeyManager {
     ) -> Result<usize, Error> {
         let directory = directory.to_owned();
         let passphrase = passphrase.cloned();
-        // Encrypt on a separate thread, so that a running node can go on with its duties. The runtime's blocking pool is avoided, because
-        // the node would have to wait for that pool when it switches to a new lock.
+        // Encrypt on a separate thread, so that a running node can go on with its duties. Avoid the runtime's blocking pool: the node shuts
+        // its runtime down to restart with a new cluster lock, and the shutdown waits for that pool.
         let (sender, encrypted) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             let result = encrypt_with_random_passwords(&directory, passphrase.as_ref(), is_wanted);

@@ -39,7 +39,8 @@ impl Coefficients {
 
     /// Returns the next `count` uniformly random factors for [`mix`](super::mixture::mix).
     pub(super) fn factors(&mut self, count: usize) -> Vec<Factor> {
-        // Reject the bytes from the largest multiple of `BASE` upwards, because they would bias the digits towards small values.
+        // `limit` is the largest multiple of `BASE` that fits in a byte. Skip any byte that is `limit` or more, because such bytes would
+        // bias the digits towards small values.
         let limit = u8::MAX - u8::MAX % BASE;
         let mut unbiased_bytes =
             std::iter::repeat_with(|| self.next_bytes()).flatten().filter(|byte| *byte < limit);

@@ -12,15 +12,15 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base of the digits, which is the smallest prime factor of the curve's cofactor.
+/// The base in which the random factors are written. It is the smallest prime factor of the curve's cofactor.
 ///
-/// A bad signature can have a component of order 13. Any multiple of 13 cancels that component, so one digit in 13 hides the bad signature.
-/// A larger base would not improve these odds.
+/// The subgroup check multiplies each signature by a random digit. A bad signature can have a component of order 13, which vanishes if the
+/// digit is a multiple of 13. So each digit misses that signature with probability 1/13. A larger base would not improve these odds.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
 
-/// The random factor of one signature, as signed digits in base 13 with the lowest digit first.
+/// The random factor of one signature, in base 13 with the lowest digit first. Each digit is between −6 and 6.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Factor([i8; PLACES]);
 
@@ -28,7 +28,7 @@ impl Factor {
     /// The number of bits of a factor's absolute value.
     pub(super) const BITS: usize = 66;
 
-    /// Creates a factor, lowest digit first. `digits` must return values below [`BASE`], which are shifted to the range −6 to 6.
+    /// Creates a factor, lowest digit first. `digits` must return values below [`BASE`], and each value minus 6 becomes one digit.
     pub(super) fn new(mut digits: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| digits() as i8 - LARGEST as i8))
     }

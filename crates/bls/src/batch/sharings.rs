@@ -1,8 +1,8 @@
 //! Decodes the public keys of many validators at once, and checks that each validator's share keys match its group key.
 //!
-//! A threshold of share keys determines all other keys of a validator, so only these keys are decoded and get a subgroup check. The other
-//! keys are interpolated, which is cheaper, and their encodings are compared with the given bytes. The comparison is sound because a point
-//! has only one encoding.
+//! Any `threshold` share keys determine all other keys of a validator. So only the first `threshold` share keys are decoded and get a
+//! subgroup check. The other keys are interpolated, which is cheaper, and their encodings are compared with the given bytes. The comparison
+//! is sound because a point has only one encoding.
 
 use blst::{blst_p1_affine, min_pk};
 
@@ -41,27 +41,30 @@ pub fn decode_sharings(
     }
 
     // Decode the first `threshold` share keys of each validator.
-    let places: Vec<u8> = (1..=threshold).collect();
+    let x_coordinates: Vec<u8> = (1..=threshold).collect();
     let mut decoded = Vec::new();
     for sharing in sharings {
-        for key in &sharing.shares[..places.len()] {
+        for key in &sharing.shares[..x_coordinates.len()] {
             decoded.push(blst_p1_affine::from(min_pk::PublicKey::uncompress(*key).ok()?));
         }
     }
-    if !are_all_sound(&decoded, &mut Coefficients::new(seed)) {
+    let are_nonzero_in_subgroup = are_all_sound(&decoded, &mut Coefficients::new(seed));
+    if !are_nonzero_in_subgroup {
         return None;
     }
 
     // Interpolate each validator's remaining share keys, and then its group key at x = 0.
-    let targets = (1..=count).skip(places.len()).chain([0]);
-    let interpolations: Vec<Lagrange> = targets.map(|target| Lagrange::new(target, &places)).collect();
+    let targets = (1..=count).skip(x_coordinates.len()).chain([0]);
+    let interpolations: Vec<Lagrange> = targets.map(|target| Lagrange::new(target, &x_coordinates)).collect();
     let mut computed = Vec::new();
-    for points in decoded.chunks_exact(places.len()) {
+    for points in decoded.chunks_exact(x_coordinates.len()) {
         computed.extend(interpolations.iter().map(|lagrange| lagrange.interpolate::<G1>(points)));
     }
     let computed = G1::to_affine(&computed);
 
-    let per_validator = decoded.chunks_exact(places.len()).zip(computed.chunks_exact(interpolations.len()));
+    // Compare each interpolated key with the bytes that were given for it.
+    let per_validator =
+        decoded.chunks_exact(x_coordinates.len()).zip(computed.chunks_exact(interpolations.len()));
     sharings
         .iter()
         .zip(per_validator)

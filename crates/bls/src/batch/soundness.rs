@@ -79,7 +79,8 @@ enum Wrong {
     Pair,
     /// Three signatures get errors that cancel out.
     Triple,
-    /// Two signatures get opposite errors, and each error is multiplied by a random number from 1 to 4.
+    /// A multiple of one point is added to one signature, and a multiple of the same point is subtracted from another signature. Each
+    /// factor is a random number from 1 to 4.
     WeightedPair,
 }
 
@@ -92,9 +93,9 @@ fn a_wrong_signature_is_never_accepted() {
     for number in 0..2_000 {
         // Every hundredth batch has at least 40 signatures, so that the batched subgroup check is tested too.
         let size = if number % 100 == 0 { 40 + random.below(10) } else { 3 + random.below(5) };
-        let messages = if number % 10 == 0 { MESSAGES.len() } else { 1 };
+        let message_count = if number % 10 == 0 { MESSAGES.len() } else { 1 };
         let mut claims: Vec<(usize, usize, blst_p2)> = (0..size)
-            .map(|signer| (signer, random.below(messages)))
+            .map(|signer| (signer, random.below(message_count)))
             .map(|(signer, message)| (signer, message, signers.signatures[signer][message]))
             .collect();
         if number % 200 == 0 {
@@ -104,8 +105,10 @@ fn a_wrong_signature_is_never_accepted() {
         let way = ways[random.below(ways.len())];
         let first = random.below(size);
         let (second, third) = ((first + 1) % size, (first + 2) % size);
-        let errors = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
-        let mut add = |at: usize, error: &blst_p2| claims[at].2 = points::sum(&claims[at].2, error);
+        // A claim is (signer, message, signature). The offsets are points that are added to signatures. Those of a `Pair` or a `Triple`
+        // cancel out in a plain sum, so only the batch's random factors can expose them.
+        let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
+        let mut add = |at: usize, offset: &blst_p2| claims[at].2 = points::sum(&claims[at].2, offset);
         let identity = blst_p2::default();
         match way {
             Wrong::OtherMessage => {
@@ -114,17 +117,17 @@ fn a_wrong_signature_is_never_accepted() {
             }
             Wrong::OtherKey => claims[first].2 = signers.signatures[second][claims[first].1],
             Wrong::Pair => {
-                add(first, &errors[0]);
-                add(second, &minus(&identity, &errors[0]));
+                add(first, &offsets[0]);
+                add(second, &minus(&identity, &offsets[0]));
             }
             Wrong::Triple => {
-                add(first, &errors[0]);
-                add(second, &errors[1]);
-                add(third, &minus(&minus(&identity, &errors[0]), &errors[1]));
+                add(first, &offsets[0]);
+                add(second, &offsets[1]);
+                add(third, &minus(&minus(&identity, &offsets[0]), &offsets[1]));
             }
             Wrong::WeightedPair => {
-                add(first, &times(&errors[0], 1 + random.below(4) as u64));
-                add(second, &minus(&identity, &times(&errors[0], 1 + random.below(4) as u64)));
+                add(first, &times(&offsets[0], 1 + random.below(4) as u64));
+                add(second, &minus(&identity, &times(&offsets[0], 1 + random.below(4) as u64)));
             }
         }
         assert!(

@@ -49,13 +49,14 @@ pub(crate) struct Verdict {
 pub(crate) struct Verifier<'a> {
     /// The random coefficients for batch checks. With `None`, each signature is verified by itself.
     coefficients: Option<Coefficients>,
-    numbers: BTreeMap<&'a [u8], usize>,
+    message_numbers: BTreeMap<&'a [u8], usize>,
     hashes: Vec<blst_p2_affine>,
 }
 
 impl<'a> Verifier<'a> {
+    /// Creates a verifier that knows no message yet. Without `coefficients` for batch checks, it verifies each signature by itself.
     pub(crate) fn new(coefficients: Option<Coefficients>) -> Verifier<'a> {
-        Verifier { coefficients, numbers: BTreeMap::new(), hashes: Vec::new() }
+        Verifier { coefficients, message_numbers: BTreeMap::new(), hashes: Vec::new() }
     }
 
     /// Registers a message, and returns the number by which entries refer to it.
@@ -65,16 +66,16 @@ impl<'a> Verifier<'a> {
 
     /// Registers a message, and returns its number. If `hashed` is given, the message is not hashed again.
     pub(crate) fn message_with(&mut self, message: &'a [u8], hashed: Option<&HashedMessage>) -> usize {
-        *self.numbers.entry(message).or_insert_with(|| {
+        *self.message_numbers.entry(message).or_insert_with(|| {
             let hashed = hashed.copied().unwrap_or_else(|| HashedMessage::new(message));
             self.hashes.push(hashed.0);
             self.hashes.len() - 1
         })
     }
 
-    /// Returns the curve point of the message with this number.
-    pub(crate) fn hash(&self, message: usize) -> HashedMessage {
-        HashedMessage(self.hashes[message])
+    /// Looks up the hash of a registered message. The hash is a curve point.
+    pub(crate) fn hash(&self, message_number: usize) -> HashedMessage {
+        HashedMessage(self.hashes[message_number])
     }
 
     /// Whether all entries' signatures are valid. Uses a single pairing check if the verifier has coefficients.
@@ -118,8 +119,8 @@ impl<'a> Verifier<'a> {
         if all_hold == Some(true) {
             return vec![true; entries.len()];
         }
-        // The batch has failed. Drop the signatures that are outside the subgroup or the identity, and then verify the remaining
-        // signatures.
+        // The batch has failed the subgroup check (`None`) or the pairing check. Keep only the signatures that are in the subgroup and are
+        // not the identity, and verify them.
         let positions: Vec<usize> = (0..entries.len())
             .filter(|position| is_nonzero_in_subgroup(&entries[*position].signature))
             .collect();
@@ -196,8 +197,8 @@ impl<'a> Verifier<'a> {
             by_message.entry(entry.message).or_default().push(entry.key.into(), scalar);
         }
         if by_message.len() > 1 {
-            // Entries with the same key can share a pairing instead, because e(K, H)·e(K, H′) = e(K, H + H′). Adding hashes in G2 is
-            // slower, so this pays only with at most half as many keys as messages.
+            // Entries with the same key can share a pairing instead, because e(K, H)·e(K, H′) = e(K, H + H′). Adding hashes is slower than
+            // adding keys. So group by key only if that at least halves the number of pairings.
             let mut by_key: BTreeMap<[u64; 6], (blst_p1_affine, Terms<G2>)> = BTreeMap::new();
             for (entry, scalar) in terms() {
                 let key: blst_p1_affine = entry.key.into();

@@ -1,7 +1,7 @@
-//! Finds the invalid partial signatures in a batch that failed verification.
+//! Finds the invalid partial signatures in a batch that failed verification. An *item* is one message of one validator.
 //!
 //! ```text
-//! 1. Verify all partial signatures of one share in one batch. They all become Good, or they all become Suspect.
+//! 1. For each share, verify all its partial signatures in one batch. They all become Good, or they all become Suspect.
 //! 2. If an item has too few Good signatures, verify its Suspects by bisection.
 //! 3. Combine each item's Good signatures, and verify the results in one batch.
 //! 4. Judge each remaining Suspect: compare it with the signature that the Good signatures predict for its share.
@@ -26,7 +26,8 @@ impl Combination<'_> {
     pub(super) fn search(&mut self, failed: &[usize]) {
         self.verify_share_by_share(failed);
 
-        // A failed batch makes valid signatures suspect, too. Look for those signatures where a task needs them.
+        // If a share's batch has failed, even its valid signatures are now suspects. Verify the suspects of the tasks that have too few
+        // good signatures.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 

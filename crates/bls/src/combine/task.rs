@@ -37,7 +37,7 @@ impl<'a> Task<'a> {
     pub(super) fn new(
         key: &'a GroupPublicKey,
         shares: &'a [SharePublicKey],
-        message: usize,
+        message_number: usize,
         partials: &'a [PartialSignature],
     ) -> Task<'a> {
         // A partial signature is bad from the start if its share number has no public key.
@@ -48,7 +48,7 @@ impl<'a> Task<'a> {
                 None => PartialStatus::Bad,
             })
             .collect();
-        Task { key, message, partials, statuses, checks: 0, shares, signature: None }
+        Task { key, message: message_number, partials, statuses, checks: 0, shares, signature: None }
     }
 
     /// Returns the shares that have a partial signature with `status`, in ascending order.

@@ -48,25 +48,27 @@ impl<C: Curve> Multiples<C> {
         Multiples(C::to_affine(&multiples))
     }
 
-    /// Returns the table's point times the secret. Runs in constant time.
+    /// Multiplies the table's point by the secret. Runs in constant time.
     pub(crate) fn times(&self, secret: &blst_scalar) -> C::Projective {
         let digits = Zeroizing::new(signed_digits(&secret.b));
-        let places = self.0.chunks_exact(MAX_MAGNITUDE).zip(digits.iter());
-        places.fold(C::Projective::default(), |sum, (multiples, digit)| {
+        // The table has one row of multiples for each digit position. The digit chooses one entry of its row.
+        let rows_and_digits = self.0.chunks_exact(MAX_MAGNITUDE).zip(digits.iter());
+        rows_and_digits.fold(C::Projective::default(), |sum, (multiples, digit)| {
             C::add(&sum, &choose::<C>(multiples, *digit))
         })
     }
 }
 
 impl Multiples<G2> {
-    /// Returns the table's point times each secret. Runs in constant time, and takes two thirds of the time of calling
+    /// Multiplies the table's point by each secret. Runs in constant time, and takes two thirds of the time of calling
     /// [`times`](Multiples::times) for each secret.
     ///
-    /// The sums stay in affine form, so all additions of one place can share one field inversion.
+    /// Each secret has a running sum, which gets one term for each digit position (*place*). The sums stay in affine form, so all additions
+    /// of one place can share one field inversion.
     ///
-    /// The affine formula fails if the two points are equal or opposite. That cannot happen here. The digits below place i add up to less
-    /// than 32ⁱ in absolute value, and a non-zero digit at place i is worth at least 32ⁱ. So the two numbers are neither equal nor
-    /// opposite. Only at the last place can the numbers wrap around the group order, so that place uses the complete formula.
+    /// The affine formula fails if the sum and the term are equal or opposite. That cannot happen here. At place i, the sum's factor is
+    /// below 32ⁱ in absolute value, and a non-zero term's factor is at least 32ⁱ. Only at the last place can the factors wrap around the
+    /// group order, so that place uses the complete formula.
     pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
         let digit_lists =
             Zeroizing::new(secrets.iter().map(|secret| signed_digits(&secret.b)).collect::<Vec<_>>());
@@ -80,8 +82,9 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The difference of the x-coordinates must not be zero. Only the identity has x = 0 in the subgroup, so the difference is
-                // zero only if both points are the identity. In that case, substitute a dummy point.
+                // The difference of the x-coordinates must not be zero. The sum and the term have the same x only if both are the identity:
+                // other points are never equal or opposite here, and only the identity has x = 0 in the subgroup. If both are the identity,
+                // substitute a dummy point.
                 let mut other = sums[index];
                 G2::assign_if(
                     lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0),

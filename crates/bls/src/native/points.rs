@@ -36,8 +36,8 @@ pub(crate) trait Curve {
     fn to_affine(points: &[Self::Projective]) -> Vec<Self::Affine>;
     /// Multiplies a point by a scalar in constant time. The result is correct only for points in the subgroup.
     fn multiply(point: &Self::Projective, factor: &Scalar) -> Self::Projective;
-    /// Computes Σ scalarᵢ·pointᵢ for at least one point. `scalars` holds the little-endian scalars of `bits` bits, each padded to whole
-    /// bytes.
+    /// Returns the sum Σ scalarᵢ·pointᵢ. `points` must not be empty. `scalars` holds the little-endian scalars of `bits` bits, each padded
+    /// to whole bytes.
     fn multiply_each(points: &[Self::Affine], scalars: &[u8], bits: usize) -> Self::Projective;
     fn is_identity(point: &Self::Projective) -> bool;
     /// Whether a point on the curve is in the prime order subgroup. The identity counts as a member.
@@ -189,17 +189,20 @@ impl Curve for G2 {
     }
 }
 
-/// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. A cluster of four needs no other
-/// division.
+/// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. In a cluster of four, 3 is the only
+/// denominator that interpolation has to divide by.
 ///
-/// The endomorphism ψ multiplies a point by −z. The group order is z⁴ − z² + 1, which equals 1 − (z + 1)·(z² − z³). So, modulo the group
-/// order, 1/(z + 1) = z² − z³, and ψ² + ψ³ divides a point by z + 1. Applying ψ² + ψ³ to ((z + 1)/3)·P therefore gives P/3.
+/// The endomorphism ψ multiplies a point by −z, where z is the curve constant [`Z`]. The group order is z⁴ − z² + 1, which equals 1 − (z +
+/// 1)·(z² − z³). So, modulo the group order, 1/(z + 1) = z² − z³, and ψ² + ψ³ divides a point by z + 1. Applying ψ² + ψ³ to ((z + 1)/3)·P
+/// therefore gives P/3.
 fn divide_by_three(point: &blst_p2) -> blst_p2 {
     let multiple = multiply_by_addition_chain(point);
+    // `multiple` is ((z + 1)/3)·P. Apply ψ² + ψ³ to it, in the form ψ²·(ψ + 1).
     psi(&psi(&sum(&psi(&multiple), &multiple)))
 }
 
-/// Multiplies a point by (z + 1)/3 with an addition chain. The chain needs only eleven additions, because the factor repeats the byte 0x55.
+/// Multiplies a point by ([`Z`] + 1)/3 with an addition chain. The chain needs only eleven additions, because the factor repeats the byte
+/// 0x55.
 fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
     let shifted = |start: &blst_p2, bits: u32| (0..bits).fold(*start, |multiple, _| G2::double(&multiple));
@@ -214,6 +217,7 @@ fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     let x4600_5555 = sum(&shifted(&x46_0055, 8), &x55);
     let x46_0055_5555 = sum(&shifted(&x4600_5555, 8), &x55);
     let x4600_5555_5555 = sum(&shifted(&x46_0055_5555, 8), &x55);
+    // The factor ends with the bytes 0xaa and 0xab. Shift by only 7 bits here, so that the final doubling turns each 0x55 into 0xaa.
     let x23_002a_aaaa_aad5 = sum(&shifted(&x4600_5555_5555, 7), &x55);
     // `half` is 0x2300_2aaa_aaaa_d555 times the point. Twice that factor, plus one, is (z + 1)/3.
     let half = sum(&shifted(&x23_002a_aaaa_aad5, 8), &x55);

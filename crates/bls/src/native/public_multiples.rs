@@ -10,7 +10,7 @@ use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1_affine, blst_scalar};
 use super::Scalar;
 use super::points::{Curve, G1, Z, generator};
 
-/// The number of digits of a factor: 128 for its bits, and one for a carry.
+/// The number of digits in each half of a factor. A factor is split into two halves of 128 bits, and a carry needs one more digit.
 const PLACES: usize = 129;
 /// How many sums have their tables precomputed together. The limit keeps the tables within the processor's cache.
 const SUMS_PER_CHUNK: usize = 32;
@@ -64,7 +64,8 @@ impl TwoTermSum {
         let mut values = Vec::with_capacity(sums.len());
         for chunk in sums.chunks(SUMS_PER_CHUNK) {
             let points: Vec<_> = chunk.iter().map(|sum| sum.point).collect();
-            // The low half of a factor multiplies P, and the high half multiplies z²·P. Each has its own table.
+            // Each factor is split as low + high·z², where z is the curve constant. So a point P needs two tables: the multiples of P for
+            // `low`, and the multiples of z²·P for `high`.
             let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
             let tables = low_tables.chunks_exact(TABLE_LENGTH).zip(high_tables.chunks_exact(TABLE_LENGTH));
             let [generator_low_table, generator_high_table] = &*GENERATOR;

@@ -127,8 +127,11 @@ impl Broker<'_> {
     fn carry_out(&self, request: &[u8], file: Option<OwnedFd>) -> Result<Option<OwnedFd>, Errno> {
         // A request is the operation and two arguments, of four bytes each. Up to two paths follow, separated by a zero byte.
         let (numbers, path_bytes) = request.split_at_checked(12).ok_or(Errno::INVAL)?;
-        let [operation, arguments @ ..] = [0, 1, 2].map(|at| u32::from_ne_bytes(numbers.as_chunks().0[at]));
+        let number_at = |position: usize| u32::from_ne_bytes(numbers.as_chunks().0[position]);
+        let operation = number_at(0);
+        let arguments = [number_at(1), number_at(2)];
         let mut paths = path_bytes.splitn(2, |byte| *byte == 0);
+        // Takes the request's next path. The confined process must have at least one of `rights` to that path.
         let mut next_path = |rights: &[Right]| self.permitted_path(paths.next().unwrap_or_default(), rights);
         let mut opened = None;
         match operation {

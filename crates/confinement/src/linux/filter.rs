@@ -1,7 +1,7 @@
 //! The seccomp filter: the system calls that a confined process may make. All other calls go to the signal handler.
 //!
-//! The list omits the operations that Landlock does not restrict before Linux 7.1: truncation by name, changes of mode and owner, Unix
-//! sockets with an address, and signals. The list also omits starting processes, and every call that a node does not need.
+//! Before Linux 7.1, Landlock cannot restrict some operations, so the filter forbids them: truncation by name, changes of mode and owner,
+//! Unix sockets with an address, and signals. The filter also forbids starting processes, and every call that a node does not need.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -48,31 +48,32 @@ pub(super) const SOCKET_TYPE: u64 = 0xf;
 pub(super) const INTERNET_ADDRESS_BYTES: c_int = size_of::<sockaddr_in6>() as c_int;
 
 /// The socket options that attach a BPF filter: `SO_ATTACH_FILTER`, `SO_ATTACH_BPF` and their two `SO_REUSEPORT` variants. The numbers are
-/// the same on both architectures.
+/// the same on `x86_64` and `aarch64`.
 ///
-/// These options are forbidden because all filters on a machine share one memory limit. An intruder who exhausts that limit could keep
-/// another node from confining itself.
+/// These options are forbidden because all BPF filters on a machine share one memory limit, seccomp filters included. An intruder who
+/// exhausts that limit could keep another node from confining itself.
 const FILTER_OPTIONS: [c_int; 4] = [26, 50, 51, 52];
 
 /// A condition on a system call's argument: the argument's position, a comparison, and the value to compare with.
 type Condition = (u8, SeccompCmpOp, c_int);
 
-/// Returns the system calls that are allowed only with certain arguments. A call is allowed if it meets all conditions of one row.
+/// Returns the system calls that are allowed only with certain arguments. A call is allowed if it meets all conditions of one row. Any
+/// other call goes to the signal handler.
 ///
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
-        // The handler opens files read-only and relative to a directory descriptor, which this row allows. Libraries pass `AT_FDCWD`, so
-        // their calls go to the handler, which can ask the broker.
+        // This row allows what the handler itself does: opening a file relative to a directory descriptor, with none of the flags that
+        // modify a file. Libraries pass `AT_FDCWD`, so their calls go to the handler, which can ask the broker.
         (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(CHANGING as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // The filter cannot read an address, but can limit its length. The usual Unix socket address is longer than an internet address, so
-        // that call goes to the handler, which asks the broker.
-        // An intruder could pass a short Unix address. That gains nothing, because every Unix socket of the process is already connected.
+        // The filter cannot read an address, but can limit its length. The usual Unix socket address is longer than an internet address. So
+        // a `connect` to a Unix socket goes to the handler, which asks the broker. An intruder could pass a short Unix address. That gains
+        // nothing, because every Unix socket of the process is already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // The next two rows allow every socket option, except the `FILTER_OPTIONS` of the level `SOL_SOCKET`.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),

@@ -231,9 +231,11 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     ask_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
-/// Creates a Unix socket whose peer is closed. [`connect`] later replaces this socket with a real connection.
+/// Creates a Unix socket whose peer is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind` except a
+/// stream socket.
 fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
-    if kind as u64 & SOCKET_TYPE != libc::SOCK_STREAM as u64 {
+    let socket_type = (kind as u64) & SOCKET_TYPE;
+    if socket_type != libc::SOCK_STREAM as u64 {
         return Err(Errno::ACCESS);
     }
     let flags = SocketFlags::from_bits_truncate(kind as u32);
@@ -253,14 +255,16 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let length = path.len().min(terminated.len() - 1);
     terminated[..length].copy_from_slice(&path[..length]);
     let path = CStr::from_bytes_until_nul(&terminated).map_err(|_| Errno::INVAL)?;
+    // An answer without a descriptor means that this process has reached its limit of open files.
     let connected = ask_broker(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
-    // Replace the placeholder socket with the broker's connection, and keep the placeholder's flags.
+    // `socket` is only a placeholder from `placeholder_socket`. Replace it with the broker's connection, and keep its flags.
     rustix::fs::fcntl_setfl(&connected, rustix::fs::fcntl_getfl(&*socket)?)?;
     let closes_on_exec = rustix::io::fcntl_getfd(&*socket)?.contains(FdFlags::CLOEXEC);
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
-/// Shortens the address to a length that the filter allows, and then connects. Leaves `errno` unchanged.
+/// Connects to an internet address that came in an oversized structure. The filter allows only short addresses, so the unused end of the
+/// structure is cut off. Leaves `errno` unchanged.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.

@@ -1,7 +1,8 @@
-//! The messages between a confined process and its broker. Nothing here allocates, since `malloc` itself opens files.
+//! The messages between a confined process and its broker. Nothing here may allocate: `malloc` itself opens files, so this code can run in
+//! the signal handler in the middle of a `malloc`.
 //!
-//! A request starts with three 4-byte numbers: the operation and two arguments. A path, a zero byte and a second path follow. Each request
-//! carries its own socket for the answer, so that no request waits for another, and may carry a file descriptor. An answer is an error
+//! A request starts with three 4-byte numbers: the operation and two arguments. A path, a zero byte and a second path follow. A request may
+//! carry a file descriptor. Each request also carries its own socket for the answer, so no request waits for another. An answer is an error
 //! number or zero, and may carry a file descriptor.
 
 use std::io::{IoSlice, IoSliceMut};

@@ -3,7 +3,8 @@
 //! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
 //! process if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! That thread must not allocate. Another thread may hold the allocator's lock while it waits for the suspended broker.
+//! The dedicated thread must not allocate. The parent is also the broker, which opens files for `malloc`. So while the parent is suspended,
+//! another thread can be stuck in `malloc` with the allocator's lock held.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -14,12 +15,12 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// The number of consecutive missed pulses after which the process suspends itself. The thread counts timeouts and not seconds, so even a
-/// long pause of the whole machine causes only one miss.
+/// The number of consecutive missed pulses after which the process suspends itself. A miss is one wait for the pulse that times out,
+/// however long that wait took. So even a long pause of the whole machine causes only one miss.
 const MAX_MISSED_PULSES: usize = 3;
 
 /// Returns the signal set that contains only `SIGCONT`.
-fn signals() -> libc::sigset_t {
+fn sigcont_only() -> libc::sigset_t {
     // SAFETY: all zeros is a valid empty signal set, and the set outlives the call.
     unsafe {
         let mut signals = std::mem::zeroed();
@@ -28,11 +29,11 @@ fn signals() -> libc::sigset_t {
     }
 }
 
-/// Blocks `SIGCONT`, the parent's heartbeat. A heartbeat then stays pending until the watchdog thread takes it. New threads inherit the
-/// signal mask.
+/// Blocks the pulse, which is the parent's regular `SIGCONT`. A pulse then stays pending until the watchdog thread takes it. New threads
+/// inherit the signal mask.
 pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
-    match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &signals(), null_mut()) } {
+    match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &sigcont_only(), null_mut()) } {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),
     }
@@ -50,7 +51,7 @@ pub fn send_pulse(child: u32) {
 /// The thread cannot be started.
 pub fn start_pulse_watchdog() -> io::Result<()> {
     let watch = || {
-        let signals = signals();
+        let signals = sigcont_only();
         let timeout = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
         let wait_for_pulse = || {
             // SAFETY: both structures outlive the call.

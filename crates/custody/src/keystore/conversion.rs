@@ -60,10 +60,10 @@ fn convert(
 ) -> Result<usize, Error> {
     // Finish an earlier conversion that was interrupted.
     install_converted(directory)?;
-    let mut found = KeystoreDirectory::read_whole(directory, old)?;
+    let mut found = KeystoreDirectory::read_strictly(directory, old)?;
     // An earlier run of the same command may have converted the keystores already, so also try the new passphrase.
     if new.is_some() && !found.accepts_passphrase() {
-        let with_new_passphrase = KeystoreDirectory::read_whole(directory, new)?;
+        let with_new_passphrase = KeystoreDirectory::read_strictly(directory, new)?;
         if with_new_passphrase.accepts_passphrase() {
             found = with_new_passphrase;
         }
@@ -100,12 +100,12 @@ fn lock(directory: &Path) -> Result<File, Error> {
 
 /// Checks that the keystores can be converted in place.
 ///
-/// Refuses links, and the layouts of validator clients, which may still need the files as they are. Also refuses a new passphrase whose
-/// file is inside the directory.
+/// Refuses links. Refuses the directory layout of a validator client, because that client may still need the files as they are. Also
+/// refuses a new passphrase whose file is inside the directory.
 fn require_convertible(
     directory: &Path,
     keystores: &[FoundKeystore],
-    new: Option<&Passphrase>,
+    new_passphrase: Option<&Passphrase>,
 ) -> Result<(), Error> {
     let is_in_phalanx_layout = |FoundKeystore { path, password, .. }: &FoundKeystore| {
         let has_usual_password = match password {
@@ -116,7 +116,7 @@ fn require_convertible(
         path.parent() == Some(directory) && !path.is_symlink() && has_usual_password
     };
     let canonical = |path: &Path| fs::canonicalize(path).ok();
-    let passphrase_file = new.and_then(Passphrase::file).and_then(canonical);
+    let passphrase_file = new_passphrase.and_then(Passphrase::file).and_then(canonical);
     let is_passphrase_inside = match (passphrase_file, canonical(directory)) {
         (Some(file), Some(real_directory)) => file.starts_with(real_directory),
         _ => false,
@@ -139,26 +139,31 @@ fn write_draft(
     draft: &Path,
     keystores: &[FoundKeystore],
     loaded: &[LoadedKeystore],
-    new: Option<&Passphrase>,
+    new_passphrase: Option<&Passphrase>,
     report_progress: impl Fn() + Sync,
 ) -> Result<(), Error> {
-    let encryption = Encryption::new(Protection::Pbkdf2, new).map_err(|fault| fault_of(draft, fault))?;
+    let encryption =
+        Encryption::new(Protection::Pbkdf2, new_passphrase).map_err(|fault| fault_of(draft, fault))?;
     fs::create_dir(draft).map_err(|error| Error::io(draft, "write", error))?;
     copy_owner(draft, &metadata(&draft.join(".."))?);
     let written = in_parallel(keystores, processors(), |index, FoundKeystore { path, keystore, .. }| {
         let (encrypted, password) =
             encryption.encrypt(&loaded[index].secret).map_err(|fault| fault_of(path, fault))?;
         let mut keystore = keystore.clone();
-        let owner = metadata(path)?;
+        let old_metadata = metadata(path)?;
         keystore.json.crypto = encrypted.json.crypto;
-        let files =
-            write_keystore(&same_name_in(path, draft), &keystore, password.as_ref(), owner.mode() & 0o777)?;
-        files.iter().for_each(|file| copy_owner(file, &owner));
+        let files = write_keystore(
+            &same_name_in(path, draft),
+            &keystore,
+            password.as_ref(),
+            old_metadata.mode() & 0o777,
+        )?;
+        files.iter().for_each(|file| copy_owner(file, &old_metadata));
         report_progress();
         Ok(files)
     })?;
     sync_all(draft, &written.concat())?;
-    let read_back = KeystoreDirectory::read_whole(draft, new)?.decrypt_all(report_progress)?;
+    let read_back = KeystoreDirectory::read_strictly(draft, new_passphrase)?.decrypt_all(report_progress)?;
     let has_same_secrets =
         read_back.iter().map(|copy| &copy.secret).eq(loaded.iter().map(|original| &original.secret));
     if !has_same_secrets {

@@ -52,10 +52,12 @@ pub(super) struct Pbkdf2 {
 impl Kdf {
     pub(super) fn new(protection: Protection, salt: [u8; 32]) -> Kdf {
         let salt = Hex(salt.to_vec());
+        // EIP-2335 gives every module a `message` field, which is empty for the key derivation.
         let message = Hex(vec![]);
         let dklen = KEY_BYTES as u64;
         let pbkdf2 = |c, salt| Pbkdf2 { c, dklen, prf: "hmac-sha256".to_owned(), salt };
         match protection {
+            // `Pbkdf2Together` differs only in that all keystores share one password and one salt.
             Protection::Pbkdf2 | Protection::Pbkdf2Together => {
                 Kdf::Pbkdf2 { params: pbkdf2(1 << 18, salt), message }
             }
@@ -128,6 +130,7 @@ impl Scrypt {
         scrypt::Params::new(log_n, r, p).map_err(|_| unsupported())
     }
 
+    /// The memory that scrypt needs: 128·r·(n + p) bytes.
     fn memory_bytes(&self) -> u64 {
         self.n.saturating_add(u64::from(self.p)).saturating_mul(u64::from(self.r)).saturating_mul(128)
     }

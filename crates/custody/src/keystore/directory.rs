@@ -60,7 +60,7 @@ impl KeystoreDirectory {
     }
 
     /// Works like [`read`](KeystoreDirectory::read), but fails if any keystore file is unusable.
-    pub(super) fn read_whole(
+    pub(super) fn read_strictly(
         directory: &Path,
         passphrase: Option<&Passphrase>,
     ) -> Result<KeystoreDirectory, Error> {
@@ -233,7 +233,7 @@ pub fn load_directory_with(
     directory: &Path,
     passphrase: Option<&Passphrase>,
 ) -> Result<Vec<LoadedKeystore>, Error> {
-    KeystoreDirectory::read_whole(directory, passphrase)?.decrypt_all(|| {})
+    KeystoreDirectory::read_strictly(directory, passphrase)?.decrypt_all(|| {})
 }
 
 /// Works like [`load_directory_with`], but returns only the wanted keys. Ignores unusable files. Does not decrypt a keystore that declares

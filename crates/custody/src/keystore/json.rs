@@ -99,6 +99,7 @@ impl Cipher {
     }
 }
 
+/// Checks the `function` field of an EIP-2335 module: the algorithm `found` must be the `known` one. `what` names the module in the error.
 fn require_function(what: &str, found: &str, known: &str) -> Result<(), KeystoreFault> {
     if found != known {
         return Err(KeystoreFault::Unsupported(format!("{what} {}", cluster::text::shown(found))));

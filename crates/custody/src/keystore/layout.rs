@@ -51,13 +51,14 @@ pub(super) struct FoundKeystore {
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
-    // While a conversion replaces the keystores, only its subdirectory has a complete set.
+    // While a conversion replaces the keystores, only the subdirectory `CONVERTED` has a complete set.
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
     // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not
     // sign.
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
+    // Without such files, assume the directory layout of a validator client, and search the subdirectories too.
     let uses_client_layout = paths.is_empty();
     let mut found = Vec::new();
     let mut broken = Vec::new();
@@ -77,6 +78,7 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
                 let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
+                // A disabled key may sign elsewhere. To use it anyway, the operator copies it to a `keystore-*.json` file.
                 if uses_client_layout && is_disabled {
                     broken.push(Error::Disabled { path });
                     continue;

@@ -1,4 +1,4 @@
-//! A password of keystores.
+//! The secret text that decrypts keystores: either one keystore's own password, or a passphrase that several keystores share.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

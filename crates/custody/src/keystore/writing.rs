@@ -72,11 +72,12 @@ impl Encryption {
     }
 }
 
-/// Writes secrets as `keystore-<i>.json` (or `keystore-insecure-<i>.json`) with fresh passwords beside them, all
-/// synced. Nothing is ever overwritten.
+/// Writes secrets as `keystore-<i>.json` (or `keystore-insecure-<i>.json`) with a new password file beside each keystore. Syncs all files
+/// to the disk. Nothing is ever overwritten.
 ///
 /// # Errors
-/// A file already exists or cannot be written, or the system gives no random bytes. The caller must then remove the incomplete directory.
+/// A file already exists or cannot be written, or the system gives no random bytes. The files that were written before the error remain,
+/// and the caller must remove them.
 pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Protection) -> Result<(), Error> {
     write_directory_unless_stopped(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
 }
@@ -113,21 +114,22 @@ pub fn write_directory_unless_stopped(
     Ok(true)
 }
 
-/// Writes a keystore, and its own password beside it. Returns the files.
+/// Writes a keystore, and returns the written files. If the keystore has an `own_password`, writes that password beside it. `None` means
+/// that the keystore is encrypted under the operator's passphrase instead.
 pub(super) fn write_keystore(
     path: &Path,
     keystore: &Keystore,
-    password: Option<&Passphrase>,
+    own_password: Option<&Passphrase>,
     mode: u32,
 ) -> Result<Vec<PathBuf>, Error> {
-    let is_under_passphrase = password.is_none();
+    let is_under_passphrase = own_password.is_none();
     let is_world_readable = mode & 0o004 != 0;
-    // Any reader could try to guess the passphrase. So such a keystore keeps only its owner's permissions.
+    // Anyone who can read the keystore could try to guess the passphrase. So a world-readable mode is reduced to the owner's permissions.
     let safe_mode = if is_under_passphrase && is_world_readable { mode & 0o700 } else { mode };
     write_once(path, keystore.to_json().as_bytes(), safe_mode)?;
-    let Some(password) = password else { return Ok(vec![path.to_owned()]) };
+    let Some(own_password) = own_password else { return Ok(vec![path.to_owned()]) };
     let beside = path.with_extension("txt");
-    write_once(&beside, password.expose().as_bytes(), 0o400)?;
+    write_once(&beside, own_password.expose().as_bytes(), 0o400)?;
     Ok(vec![path.to_owned(), beside])
 }
 

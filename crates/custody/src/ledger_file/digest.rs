@@ -1,4 +1,4 @@
-//! A checksum of all rows that is updated in constant time for each row.
+//! A checksum of the ledger: the XOR of the hashes of all rows. Adding or removing one row updates the checksum in constant time.
 
 use sha2::{Digest as _, Sha256};
 
@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest(pub(super) [u8; 32]);
 
-/// The hashed data of a row. Ids are unique in their table, so no two rows cancel each other out.
+/// The data of a row that is hashed. Two equal hashes would cancel out in the checksum's XOR, but the unique ids make all rows differ.
 #[derive(Clone, Copy)]
 pub(super) enum Row<'a> {
     Header { genesis_validators_root: &'a [u8; 32], lock_hash: &'a [u8; 32] },

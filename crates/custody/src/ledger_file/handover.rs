@@ -10,9 +10,10 @@ use super::schema::{
     CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, from_sql_number, sql_number, version_of,
 };
 
-/// Reads the ledger's promise to sign nothing after a last epoch, if there is such a promise. Includes the promise's row in `digest`.
+/// Reads the ledger's *handover*, if it has one. A handover is a promise to sign nothing after a last epoch. Adds the handover's row to
+/// `digest`.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
-    // Only a ledger with a promise has this schema version. The promise is in the table `turn`.
+    // Only a ledger with a handover has this schema version. The handover's table is named `turn`.
     if version_of(connection)? != HANDOVER_VERSION {
         return Ok(None);
     }
@@ -28,7 +29,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or withdraws the ledger's promise to sign nothing after a last epoch. The promise is the only row of the table `turn`.
+    /// Stores or withdraws the ledger's promise to sign nothing after a last epoch. The promise, a [`Handover`], is the only row of a table
+    /// named `turn`. Toggling that row adds it to the digest, or removes it again.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

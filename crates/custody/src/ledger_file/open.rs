@@ -241,6 +241,7 @@ impl SqliteStore {
     /// Checks that the ledger belongs to `owner`. Then stores the owner's cluster lock hash and new validators, and prepares the file for
     /// commits.
     fn prepare_for_owner(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
+        // This call is also the check: it fails if the ledger belongs to another owner.
         self.added = self.new_validators_of(owner)?;
         self.previous_lock = if self.lock_hash == owner.lock_hash { None } else { Some(self.lock_hash) };
         self.prepare_for_commits(owner.lock_hash, contents)
@@ -248,7 +249,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // The checkpoint below empties the log. A set in-use mark with an empty log would look like a lost log, so clear the mark first.
+        // The checkpoint below empties the write-ahead log. After a crash, a file that is marked as in use but has no log would seem to
+        // have lost its log. So clear the mark first.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
@@ -266,7 +268,8 @@ impl SqliteStore {
     /// for it.
     pub(super) fn start_log(&mut self) -> Result<(), StoreError> {
         self.checkpoint("PASSIVE")?;
-        // Rewrite the schema version to force a commit. SQLite would skip the update of an unchanged row, but always writes this page.
+        // Rewrite the schema version to force a commit. SQLite would skip the update of an unchanged row, but always writes the page that
+        // holds the version.
         self.change(|connection, _| connection.pragma_update(None, "user_version", version_of(connection)?))
     }
 

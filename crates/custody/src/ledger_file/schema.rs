@@ -20,11 +20,11 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
-/// The ledger's tables. Permits only add records. A validator's *floor* is the lower bound below which nothing is signed, and `compact`
-/// deletes the records below the floor.
+/// The ledger's tables. Granting a permit adds records, and never deletes any. A validator's *floor* is the lower bound below which nothing
+/// is signed, and `compact` deletes the records below the floor.
 ///
 /// `ledger.in_use` is 1 while a process has the ledger open. This mark reaches the database file before any record reaches the write-ahead
-/// log. So a file with the mark but without a log has lost its log.
+/// log. So if the mark is set and the log is missing, the log was lost.
 ///
 /// `ledger.digest` is the XOR of the SHA-256 of every row of every table, so that changes by other programs are detected when the file
 /// is opened.
@@ -101,8 +101,8 @@ pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Fl
     Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts a column's number to `u64`. Dropping the sign is safe: Phalanx never writes a negative number, and a file with an altered
-/// number fails the check of its digest.
+/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. The digest covers the
+/// number with its sign, so a file with a flipped sign fails the check of its digest.
 pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

@@ -24,7 +24,7 @@ pub(super) struct LockDraft {
 }
 
 impl LockDraft {
-    /// Creates a draft with the keys that this node keeps, followed by the ceremony's `new_keys`.
+    /// Creates a draft with the existing keys that carry over unchanged, followed by the ceremony's `new_keys`.
     pub(super) fn new(plan: &Plan, new_keys: &[Keys]) -> Result<LockDraft, Failure> {
         let mut keys = plan.kept_keys();
         let existing_count = keys.len();
@@ -41,20 +41,25 @@ impl LockDraft {
         Ok(LockDraft { keys, existing_count, messages, ..LockDraft::default() })
     }
 
+    /// Returns the keys of all validators in the new lock.
+    pub(super) fn all_keys(&self) -> &[Keys] {
+        &self.keys
+    }
+
     /// Returns the keys that sign `object`. All validators sign the lock hash, but only new validators sign deposits and registrations.
     pub(super) fn signers(&self, object: SignedObject) -> &[Keys] {
         if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.existing_count..] }
     }
 
-    /// The signing roots of this object, one for each key.
+    /// Returns the signing roots of `object`, one for each key that signs it.
     pub(super) fn roots(&self, plan: &Plan, object: SignedObject) -> Vec<Root> {
         let network = &plan.network;
         match object {
-            SignedObject::Deposits(amount) => {
-                let message = |messages: &ActivationMessages| {
-                    network.deposit_root(&messages.deposits[usize::from(amount)])
+            SignedObject::Deposits(amount_index) => {
+                let deposit_root = |messages: &ActivationMessages| {
+                    network.deposit_root(&messages.deposits[usize::from(amount_index)])
                 };
-                self.messages.iter().map(message).collect()
+                self.messages.iter().map(deposit_root).collect()
             }
             SignedObject::Registrations => self
                 .messages
@@ -65,8 +70,9 @@ impl LockDraft {
         }
     }
 
-    /// Returns one object to sign for each deposit amount.
+    /// Returns one `SignedObject::Deposits` for each deposit amount. Each object holds the index of its amount.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
+        // Every new validator has one deposit for each amount, so the first validator tells the number of amounts.
         let amount_count = self.messages.first().map_or(0, |first| first.deposits.len() as u8);
         (0..amount_count).map(SignedObject::Deposits)
     }
@@ -79,6 +85,7 @@ impl LockDraft {
 
     /// Stores the validators' signatures, which must be in the order of [`objects_with_roots`](LockDraft::objects_with_roots).
     pub(super) fn take_signatures(&mut self, mut signatures: Vec<Vec<GroupSignature>>) {
+        // The last list is for the registrations. Each earlier list is for one deposit amount.
         self.registrations = signatures.pop().unwrap_or_default();
         self.deposits = signatures;
     }

@@ -25,7 +25,7 @@ pub enum Stage {
     Storing,
     /// This node has stored its result, and waits until all other operators have stored theirs.
     Done,
-    /// This node waits until all peers have finished, and then disconnects. The stage has nothing to do with leaving the cluster.
+    /// This node is about to leave the ceremony: it waits until all peers have finished, and then disconnects.
     Leaving,
 }
 
@@ -63,12 +63,12 @@ impl Stage {
 }
 
 impl Plan {
-    /// Returns the stage's number on the wire in this ceremony, from 0.
+    /// Returns the number by which nodes refer to `stage` in their messages. That number is the stage's position in this ceremony, from 0.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         match position {
             Some(index) => index as u64,
-            // This ceremony skips the stage. Use the number that the stage has in a ceremony for new keys.
+            // This ceremony skips the stage. Fall back to `Stage::step`, the stage's number in a ceremony for new keys.
             None => stage.step(),
         }
     }
@@ -99,7 +99,7 @@ impl fmt::Display for Stage {
     }
 }
 
-/// The current stage, and the operators that are missing.
+/// The current stage, and the operators that the ceremony is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
     /// The stage.

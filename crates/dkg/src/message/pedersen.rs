@@ -47,7 +47,7 @@ pub struct Deals {
 /// An encrypted share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deal {
-    /// The member.
+    /// The member that receives the share, as its new share number minus one.
     pub member: u32,
     /// An ephemeral public key, the ciphertext and its tag.
     pub sealed: [u8; 96],
@@ -56,7 +56,7 @@ pub struct Deal {
 /// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
-    /// The member.
+    /// The member that sends the responses, as its new share number minus one.
     pub member: u32,
     /// One response for each dealer.
     pub responses: Vec<Response>,
@@ -66,7 +66,7 @@ pub struct Responses {
     pub signature: [u8; 96],
 }
 
-/// Whether a dealer's share matches its commitment.
+/// A member's verdict on the share that it received from one dealer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The dealer.
@@ -99,7 +99,7 @@ pub struct Justification {
 
 impl PedersenMessage {
     /// Returns the length of the message's longest list. In a valid message, no list is longer than the number of operators.
-    pub(crate) fn entries(&self) -> usize {
+    pub(crate) fn longest_list_length(&self) -> usize {
         match self {
             PedersenMessage::Deals(deals) => deals.deals.len().max(deals.commitment.len()),
             PedersenMessage::Responses(responses) => responses.responses.len(),

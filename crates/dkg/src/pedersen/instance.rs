@@ -6,7 +6,7 @@
 //! 3. Justifications   An accused dealer reveals the disputed shares. A member adopts a valid revealed share.
 //!                     An invalid revealed share proves that the dealer is at fault.
 //! 4. ShareKey         Each member sends the public key of its new share.
-//!                     A peer that received other commitments expects another key, and so detects the difference.
+//!                     If a dealer sent different commitments to two members, they expect different keys, and so notice.
 //! ```
 
 use std::collections::BTreeMap;
@@ -76,7 +76,7 @@ impl Instance {
         let mut deals = Vec::new();
         for member in plan.members().iter().filter(|member| **member != plan.me()) {
             let share = polynomial.share(plan.share_of(*member).expect("a member has a share"))?;
-            // Each pair of a validator and a member gets its own random stream. The member's number fills the lowest byte.
+            // Each pair of a validator and a member gets its own random stream. The member's peer index fills the lowest byte.
             let stream_number = (self.validator << 8) | u32::from(member.0);
             let sealed = ecies::encrypt(
                 &share,
@@ -238,7 +238,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Computes the validator's public keys and our secret share from the dealers' commitments and shares.
+    /// Computes the validator's public keys and our secret share from the dealers' commitments and shares. Call this only once every dealer
+    /// has given this node a valid share.
     fn compute_keys(&self, plan: &Plan) -> Result<Keys, bls::Error> {
         let own_share = |deal: &Recorded<ReceivedDeal>| {
             deal.content.share.clone().expect("settled: all shares are right")

@@ -8,6 +8,8 @@
 //!  add operators      all operators, newcomers             newcomers come last              raised if below the quorum
 //!  remove operators   remaining operators, their helpers   renumbered without gaps          the new quorum, or more
 //! ```
+//!
+//! A *helper* is a leaving operator that still takes part, because the remaining operators hold too few shares.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +94,7 @@ pub enum ChangeError {
         "{present} operators with old shares take part, but {needed} are needed: let leaving operators help"
     )]
     TooFewShares {
-        /// Old operators that take part.
+        /// The number of old operators that take part.
         present: usize,
         /// The old threshold.
         needed: u8,
@@ -115,7 +117,7 @@ pub enum ChangeError {
          run the change among Phalanx nodes"
     )]
     KeptThreshold {
-        /// All operators after the change.
+        /// The number of operators after the change.
         operators: usize,
         /// The quorum of these operators, which is the lowest safe threshold.
         minimum: usize,
@@ -140,9 +142,9 @@ impl Change {
     /// # Errors
     /// The change is impossible.
     pub fn preview(&self, before: &Definition) -> Result<(Definition, Vec<PeerIndex>), ChangeError> {
-        let needed = before.signing_threshold()?;
-        let outcome = Outcome::of(before, self, (needed, Compatibility::PhalanxOnly))?;
-        let dealers = outcome.dealers(needed)?;
+        let old_threshold = before.signing_threshold()?;
+        let outcome = Outcome::of(before, self, (old_threshold, Compatibility::PhalanxOnly))?;
+        let dealers = outcome.dealers(old_threshold)?;
         Ok((outcome.new_definition, dealers))
     }
 }
@@ -162,7 +164,8 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        let dealers_check = outcome.dealers(old_threshold);
+        // `dealers` fails if too few holders of old shares take part. That error is returned further below.
+        let enough_dealers = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
         let Some((&me, _)) = own_node else {
@@ -171,7 +174,7 @@ impl Plan {
         let old_position = if joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
         // A problem with this node's own shares is reported before a lack of dealers.
-        dealers_check?;
+        enough_dealers?;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
         let old = Box::new(OldCluster {
@@ -255,8 +258,8 @@ impl Outcome {
         Ok(Outcome { new_definition, nodes, joining, members })
     }
 
-    /// Returns the new definition and the roles in a ceremony that removes the `leaving` operators. The `helping` operators leave too, but
-    /// still take part in the ceremony.
+    /// Returns the new definition and the roles in a ceremony that removes the `leaving` operators. `helping` lists those of the leaving
+    /// operators that still take part in the ceremony.
     fn of_removal(
         before: &Definition,
         (leaving, helping): (&[PeerIndex], &[PeerIndex]),

@@ -1,8 +1,8 @@
 //! The peers' addresses across changes of the operators.
 //!
 //! `--p2p-peers` names operators by their position, and a change can shift the positions. The node cannot rewrite that flag, whose value
-//! may come from a service unit or a container's environment. So the node keeps a file with two things: the addresses of new and moved
-//! operators by node key, and the entries of the flag that it must ignore from now on.
+//! may come from a service unit or a container's environment. So the node keeps a file. The file lists by node key the addresses of
+//! operators that are new or have a new position. It also lists the flag's outdated entries, which the node ignores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -39,7 +39,8 @@ pub(crate) fn have_operators_changed(config: &Config) -> bool {
     config.data.path(names::PEER_ADDRESSES).exists()
 }
 
-/// Returns the addresses of these operators. Entries of `--p2p-peers` that are not outdated take precedence over stored addresses.
+/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses, unless a change has given
+/// the entry's position to another operator.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_flag(&config.p2p_peers, operators)
 }
@@ -132,10 +133,10 @@ impl AddressFile {
         addresses
     }
 
-    /// Returns the new content of this file after the operators change from `before` to `after`. `flag` is the value of `--p2p-peers`.
+    /// Returns the address file as it must be after the operators change from `before` to `after`. `flag` is the value of `--p2p-peers`.
     ///
-    /// An entry of the flag becomes outdated if its position goes to another operator. Each address of a remaining operator is stored,
-    /// unless the flag still supplies it.
+    /// Each entry of the flag names an operator by its position. The entry becomes outdated if that position goes to another operator. Each
+    /// address of a remaining operator is stored, unless the flag still supplies it.
     fn after_change(&self, flag: &[PeerAddress], before: &[Operator], after: &[Operator]) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);

@@ -11,8 +11,8 @@ pub(super) fn own_report(context: &Context) -> BuilderReport {
     BuilderReport::new(builders.list(), &builders.own)
 }
 
-/// Adopts a newer list of builders if enough peers report it. Updates the status with the peers whose builders differ, and with whether the
-/// cluster still lacks a list.
+/// Adopts a newer list of builders if enough peers report it. Updates the status with the peers whose builders differ, and with whether
+/// builders are wanted but neither the cluster nor this node's settings list any.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     let present_list = builders.list();
@@ -22,10 +22,10 @@ pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(
     let has_cluster_list = builders.list().is_agreed();
     let has_builders_in_settings = !builders.own.is_empty();
     let has_any_list = has_cluster_list || has_builders_in_settings;
-    let are_unlisted = builders.are_wanted && !has_any_list;
+    let are_builders_missing = builders.are_wanted && !has_any_list;
     let differing = reports.differing_from(&own_report(context));
     let mut status = context.status.builders.lock();
-    status.are_unlisted = are_unlisted;
+    status.are_unlisted = are_builders_missing;
     status.differing = differing;
     Ok(())
 }

@@ -29,13 +29,13 @@ const RETRY: Duration = Duration::from_secs(30);
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
     /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
-    /// sign. It is `None` if the ledger has not supplied that epoch.
+    /// sign. It is `None` if the ledger has no such epoch, or could not be asked.
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
 }
 
-/// The ceremony that this node has begun, if there is one.
+/// This node's state of a key ceremony. While no ceremony has begun, `suggestion` is `None`.
 pub(super) struct Ceremony {
     context: Arc<Context>,
     suggestion: Option<Id>,
@@ -43,7 +43,7 @@ pub(super) struct Ceremony {
     is_called_off: CancellationToken,
     _watch: Option<AbortOnDropHandle<()>>,
     resume_at: Instant,
-    /// What the ceremony waits for, or why it is stuck, for the status.
+    /// The status text that says what the ceremony waits for, or why it is stuck.
     text: Arc<Mutex<Option<String>>>,
 }
 
@@ -54,7 +54,7 @@ struct Running {
 }
 
 impl Ceremony {
-    /// Creates the state of the ceremony that the data directory names, if there is one, and starts to watch that ceremony's deadline.
+    /// Creates the state. If the data directory shows that a ceremony has begun, starts to watch that ceremony's deadline.
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
@@ -79,9 +79,10 @@ impl Ceremony {
         self.text.lock().clone()
     }
 
-    /// Whether the peers no longer need this node for the ceremony. The ceremony's journal exists until all peers have their keys.
-    fn is_over(&self) -> bool {
-        !self.context.lock_rotation().journal().exists()
+    /// Whether the ceremony's journal, which records its inputs, is on disk. The journal exists from the ceremony's start until all peers
+    /// have their keys. During that time the peers need this node.
+    fn has_journal(&self) -> bool {
+        self.context.lock_rotation().journal().exists()
     }
 
     /// Records on disk that the suggestion's ceremony has begun. The next call of [`Ceremony::poll`] starts the ceremony's task.
@@ -111,11 +112,12 @@ impl Ceremony {
         if self.running.is_some() {
             return self.poll_task(has_supplied_lock);
         }
-        // The board lacks the ceremony's suggestion, so the ceremony waits until a peer sends the suggestion again.
+        // If this node has lost the ceremony's suggestion, the ceremony waits until a peer sends the suggestion again.
         let Some(entry) = entry else {
             return if self.is_over_without_lock() { Some(Ended::Failed) } else { None };
         };
-        if self.is_over() {
+        // Without a journal, the ceremony has either ended or not started yet.
+        if !self.has_journal() {
             if self.has_new_lock() {
                 return None;
             }
@@ -156,7 +158,7 @@ impl Ceremony {
 
     /// Whether the ceremony has left neither a journal from which to resume, nor a new lock.
     fn is_over_without_lock(&self) -> bool {
-        self.is_over() && !self.has_new_lock()
+        !self.has_journal() && !self.has_new_lock()
     }
 
     fn has_new_lock(&self) -> bool {
@@ -165,8 +167,8 @@ impl Ceremony {
 
     /// Handles the result of the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node.
     ///
-    /// Returns `None` in two cases: the node has the new lock, or the ceremony can resume after an error. Another attempt is then
-    /// scheduled.
+    /// Returns `None` in two cases: the node has the new lock, or the ceremony can resume after an error. In the second case, another
+    /// attempt is scheduled.
     fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
         let error = match result {
             Ok(ended) => return ended,
@@ -229,7 +231,7 @@ async fn take_part(
     if has_new_lock {
         return Ok(None);
     }
-    // A successful ceremony gives no lock only to a leaving operator.
+    // The ceremony has succeeded without giving this node a lock. That happens only if this operator leaves the cluster.
     Ok(Some(Ended::Left(last_epoch_in_ledger(&context).await)))
 }
 
@@ -239,8 +241,8 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Calls the ceremony off shortly before the old key shares expire. Logs an error once per epoch if a ceremony that was called off does not
-/// end, for example because this node has already signed the new lock. The operator then has to act.
+/// Calls the ceremony off shortly before the old key shares expire. A node that has signed the new lock cannot give up, because a peer may
+/// already have the complete lock. If the ceremony does not end, this function logs an error once per epoch, and the operator has to act.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -286,19 +288,21 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
             tracing::info!(topic = "change", %id, "{waits}");
             *text.lock() = Some(waits);
         }
+        // This node has signed the new lock, but does not have the complete lock yet.
         Progress::GaveUp { peer, why, is_finished: false } => {
             tracing::warn!(topic = "change", %id, %peer, why, "an operator has given up after this node signed the new lock");
         }
-        // The other events need no message in a running node, where it is normal that the peers begin a moment apart.
+        // A running node logs no other event. For example, it is normal here that the peers begin a moment apart.
         _ => {}
     }
 }
 
 /// Checks that this node can begin a ceremony for `content`.
 fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), setup::Error> {
+    // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();
     paths.require_replaceable()?;
-    // A newcomer runs no doppelganger check, and signs at once. The other nodes would take its signatures as a sign that the cluster has
+    // A newcomer runs no doppelganger check, and signs at once. The other nodes would conclude from its signatures that the cluster has
     // passed the check, and would end their own checks early.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
@@ -360,12 +364,13 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     });
     let newcomers = newcomer_addresses(content, lock);
     addresses::prepare(config, lock, &plan, &newcomers)?;
-    let finished_lock = Some(lock_rotation.finished_lock()).filter(|path| path.exists());
+    let supplied_lock_file = Some(lock_rotation.finished_lock()).filter(|path| path.exists());
     Ok(Options {
         plan,
         journal_file: lock_rotation.journal(),
         output_directory: lock_rotation.output(),
-        // All nodes start with their new keystores at the same moment, so the keystores must be quick to decrypt.
+        // All nodes restart with their new keystores at the same moment, and the cluster cannot sign until they are decrypted. With this
+        // protection, one key derivation opens all keystores.
         protection: custody::Protection::Pbkdf2Together,
         passphrase,
         charon_version: CharonVersion::V1_11,
@@ -375,7 +380,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         p2p_relays: Vec::new(),
         p2p_peers: newcomers,
         invitations: BTreeMap::new(),
-        finished_lock: finished_lock.map(|path| cluster_files::load_lock(&path)).transpose()?,
+        finished_lock: supplied_lock_file.map(|path| cluster_files::load_lock(&path)).transpose()?,
         ledger: Some(LedgerControl {
             data: config.data.clone(),
             lock_hash: lock.lock_hash,

@@ -51,7 +51,8 @@ pub(crate) struct Context {
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// The input queues of the task for fee recipients, one queue per node. New registrations of this node go into this node's queue.
+    /// The queues that carry news of registrations to the task for fee recipients. Each node of the cluster has one queue, including this
+    /// node.
     pub(crate) fee_news: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,

@@ -21,8 +21,8 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 stored the abandoned changes in a file that backups lack. The file of proofs is part of backups. So that file
-        // is written again if there are abandoned changes.
+        // Release 0.3.0 stored the abandoned changes in a separate file, which backups lack. Rewrite the file of proofs, which backups
+        // include, so that it lists the abandoned changes too.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             known.write_to_disk(&known.ends.borrow(), true);
@@ -49,12 +49,13 @@ impl KnownEnds {
 
     /// Copies the reports of finished changes from the board, because the board is deleted at the switch to the next lock.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        // Among these suggestions, `add_evidence` keeps those that remove operators.
+        // Only removals of operators are needed. Every removal makes new shares, and `add_evidence` drops the other suggestions.
         let removals = board.suggestions_with_new_shares().cloned().collect();
         let evidence = Evidence { reports: board.reports(), removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // This node's report on the board covers only the present lock. Former locks with the same key shares need that report too.
+        // This node's report on the board covers only the present lock. A peer may still run a former lock with the same key shares, and
+        // can verify only reports about its own lock. `proofs.report` signs a report for each such lock.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));

@@ -121,6 +121,7 @@ impl Exchange {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_asking = false;
             if answer.is_none() {
+                // The peer may only be starting, so ask again sooner than after an answer.
                 peer.pause = peer.pause.min(UNANSWERED_PAUSE);
             }
         }
@@ -162,7 +163,7 @@ impl Exchange {
             }
             let is_pause_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.pause);
             if is_pause_over && !peer.is_asking {
-                // The peer is now up to date, so the long pause applies until something changes.
+                // This question will bring both nodes up to date. So the long pause applies afterwards, until something changes.
                 *peer = Peer { asked_at: Some(now), is_asking: true, pause: QUIET_PAUSE };
                 self.send_question(index, &question);
             }

@@ -1,4 +1,4 @@
-//! Serves the invitation of a newcomer over the node's own port.
+//! Lets an invited operator, who is about to join the cluster, connect to this node's own port to use the invitation.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -42,6 +42,7 @@ pub(super) async fn run(
     let mut jobs = Jobs::new(Arc::clone(&recovery));
     let mut texts = Texts::new(Arc::clone(&recovery));
     let mut replacement_proofs = context.ends.watch();
+    // A `Reading` is a snapshot of the node's state on disk. `read` waits for `pause`, and then takes a snapshot.
     let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
     let mut reading = read(Duration::ZERO).await;
@@ -58,7 +59,8 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // The host announces these three facts to the peers.
+        // The host announces three facts to the peers: whether the key shares have a last epoch (`promised`), whether they are in a backup,
+        // and the next lock.
         let do_shares_expire = reading.disk.promised.is_some() || findings.shares.last_epoch().is_some();
         context.host.set_promised(do_shares_expire);
         context.host.set_backup(reading.disk.has_backup);
@@ -71,6 +73,7 @@ pub(super) async fn run(
         // A switch must happen at a precise moment between two slots. So disk reads and jobs run in the background, and never delay a step.
         tokio::select! {
             fresh = &mut next_reading => {
+                // If the ledger could not be asked this time, keep the last epoch from the previous snapshot.
                 reading = fresh.with_last_epoch_fallback(&reading);
                 next_reading = read(PAUSE);
             }

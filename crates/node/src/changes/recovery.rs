@@ -1,9 +1,9 @@
-//! The recovery protocol (docs/protocol/recovery.md). Present and former operators exchange two things: proofs that a lock was replaced,
-//! and *parcels*, which are encrypted copies of a node's key shares.
+//! The recovery protocol (docs/protocol/recovery.md). The nodes of the cluster, and those of operators that have left it, exchange two
+//! things: proofs that a lock was replaced, and *parcels*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. The node also *visits* disconnected peers and removed
 //! operators: it connects briefly under a separate identity, since they may not accept it as a peer. Each exchange informs both sides,
-//! because only one side may be able to dial.
+//! because sometimes only one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -34,7 +34,7 @@ use super::locks::Locks;
 /// The first pause between two questions or visits. The pause doubles while there is nothing new.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest pause between two questions to a connected peer, and between the visits of a restored node.
+/// The longest pause between two questions to a connected peer. Also the pause before a restored node dials its absent peers again.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// The state of the recovery protocol.
@@ -47,11 +47,11 @@ pub(super) struct RecoveryProtocol {
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs the recovery protocol until the task is aborted. Answers requests, asks the connected peers, and briefly connects to the nodes that
-/// are absent or removed.
+/// Runs the recovery protocol until the task is aborted. Answers requests, asks the connected peers for proofs that a lock was replaced,
+/// and briefly connects to the nodes that are absent or removed.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // In this subprotocol, a peer with other key shares counts as connected too.
+    // `with_meetings` makes a peer with other key shares count as connected too.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -90,10 +90,11 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor uses a second key that is derived from its node
-    /// key, so it can connect even if it is no longer accepted as a peer.
+    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a *visitor key*, which is
+    /// derived from its node key. So it can connect even if its node key is no longer accepted.
     ///
-    /// Returns everyone who may use the subprotocol, and the real node key for each peer index.
+    /// Returns everyone who may use the subprotocol, and the node key for each index. For a visitor, that is its node key and not its
+    /// visitor key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -101,14 +102,14 @@ impl RecoveryProtocol {
         // Visitors get the indices after those of the cluster.
         let free_indices = (0..=u8::MAX).skip(peers.len()).map(PeerIndex);
         for (index, node) in free_indices.zip(known_nodes) {
-            let public_key = node.visitor();
+            let visitor_key = node.visitor();
             // One key must not get two indices.
-            let is_listed = peers.iter().any(|peer| peer.public_key == public_key);
+            let is_listed = peers.iter().any(|peer| peer.public_key == visitor_key);
             if is_listed {
                 continue;
             }
-            self.context.host.carrier().admit_visitor(net::peer_id(&public_key));
-            peers.push(PeerConfig { index, public_key, addresses: Vec::new(), name: None });
+            self.context.host.carrier().admit_visitor(net::peer_id(&visitor_key));
+            peers.push(PeerConfig { index, public_key: visitor_key, addresses: Vec::new(), name: None });
             node_keys.insert(index, node);
         }
         (peers, node_keys)
@@ -132,6 +133,8 @@ impl RecoveryProtocol {
     fn answer(&self, from: &NodePublicKey, question: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(question).ok()? {
             Request::News(locks) => {
+                // `ends` holds this node's proofs that locks were replaced. Send the proofs for the requested `locks`, and list the locks
+                // for which this node wants a proof in return.
                 let ends = self.context.ends.watch().borrow().clone();
                 let evidence = ends.evidence(&locks);
                 let unsettled = ends.questions();
@@ -147,7 +150,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges news with a peer at each new connection, whenever this node has something new, and otherwise at growing intervals.
+    /// Exchanges proofs and parcels with the peer `asked` at each new connection, whenever this node has something new, and otherwise at
+    /// growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
@@ -156,7 +160,7 @@ impl RecoveryProtocol {
             // This waits until the peer is connected.
             let connection = asked.host.session(asked.peer, None).await;
             self.exchange_news(asked).await;
-            // The first part of the pause always passes. Only the rest is cut short by a new connection, proof or parcel.
+            // Always wait for `FIRST_PAUSE`. A new connection, proof or parcel cuts only the rest of the pause short.
             sleep(FIRST_PAUSE).await;
             let rest_of_pause = pause - FIRST_PAUSE;
             let reconnected = asked.host.session(asked.peer, Some(connection));
@@ -179,8 +183,8 @@ impl RecoveryProtocol {
         self.parcels.send_parcels(asked, &response).await;
     }
 
-    /// Asks another node for proofs that this node's locks were replaced. Then sends that node the proofs for which its response asks.
-    /// Returns that response.
+    /// Asks another node for proofs that this node's locks were replaced. The response lists the proofs that the other node wants in turn,
+    /// and this function sends them. Returns the response.
     async fn exchange_proofs(&self, asked: Asked<'_>, node: &NodePublicKey) -> Option<News> {
         let locks_without_proof = self.context.ends.watch().borrow().questions();
         let json = asked.ask(&Request::News(locks_without_proof)).await?;

@@ -71,6 +71,7 @@ impl Report {
         let name = |operator| self.context.host.operator(operator);
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
+        // A change of the lock can be `Done` on the board while this node still waits to switch to the new lock.
         let is_under_way = entry.content().changes_lock() && matches!(state, State::Agreed | State::Done);
         let progress = if is_under_way { progress } else { None };
         ChangeView {

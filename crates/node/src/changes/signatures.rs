@@ -21,7 +21,7 @@ const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// The latest job of each suggestion that is not carried out yet.
+    /// For each suggestion that is not carried out yet, the latest job.
     attempts: BTreeMap<Id, Attempt>,
 }
 
@@ -127,10 +127,11 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {
         let key = GroupKey(new.message.pubkey);
-        let known =
-            context.registrations.changed_of(&key).map(|known| known.message).or(in_lock.get(&key).copied());
-        known.is_some_and(|known| known.timestamp >= new.message.timestamp)
+        let changed = context.registrations.changed_of(&key).map(|registration| registration.message);
+        let current = changed.or(in_lock.get(&key).copied());
+        current.is_some_and(|message| message.timestamp >= new.message.timestamp)
     };
+    // The task treats this node's registrations like those that a peer has sent.
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
     while !registrations.iter().all(is_in_effect) {
         tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;

@@ -60,7 +60,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     }
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;
-    // The current epoch matters only for deciding whether to begin a switch to new key shares.
+    // The current epoch matters only for deciding whether to begin a switch to new key shares. Only such a switch has a `last_epoch`.
     let mut current_epoch = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
         && node_state.phase != Phase::Switching
@@ -71,7 +71,8 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let is_ceremony_over = !lock_rotation.journal().exists();
     let pending = next.map(|next_lock| PendingLock { last_epoch: next_lock.last_epoch, is_ceremony_over });
     let action = start::first_action(has_left, node_state.phase, pending, current_epoch);
-    // If another process has the ledger open, a node is running. A switch would replace that node's files.
+    // If another process has the ledger open, a node is running. A switch would replace that node's files. Return `Run` instead: this start
+    // then fails to open the ledger, and replaces nothing.
     if action == FirstAction::Switch && custody::SqliteStore::is_in_use(config.data.ledger()) {
         return Ok(FirstAction::Run);
     }
@@ -136,7 +137,7 @@ impl FirstStart {
     /// Durably deletes the marker which says that the key shares are unused, so that no later start counts as the first. Call this after
     /// [`FirstStart::wait`].
     ///
-    /// Returns the time since which the node may trust its ledger without a rollback check, if there is such a time.
+    /// If the node may skip the rollback check of its ledger, returns the time from which that applies.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

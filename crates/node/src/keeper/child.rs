@@ -42,13 +42,13 @@ const LINE_BYTES: u64 = 1 << 16;
 /// The maximum number of refused paths that the keeper logs.
 const MOST_REFUSALS: usize = 32;
 
-/// How the keeper starts the process of a confined node.
+/// What the keeper needs to start a confined node as its child process.
 pub struct Program {
     /// The arguments with which this program is run again.
     pub arguments: Vec<OsString>,
     /// The keeper's first message to the child process. [`Child::begin`] returns this message in the child.
     pub greeting: serde_json::Value,
-    /// The file of the log.
+    /// The node's log file, to which the child may append. `None` if the node has no log file.
     pub log: Option<PathBuf>,
 }
 
@@ -78,15 +78,16 @@ pub(crate) async fn run(
     drop(command);
 
     let files = Files::of(config, program.log.as_deref());
-    let (serves_files, files_have_ended) = oneshot::channel::<()>();
+    // These channels carry no message. Each thread drops its sender when it ends, which wakes the receiver.
+    let (files_alive, files_have_ended) = oneshot::channel::<()>();
     std::thread::Builder::new().name("files".to_owned()).spawn(move || {
         serve_files(&broker, &files);
-        drop(serves_files);
+        drop(files_alive);
     })?;
-    let (logging, log_has_ended) = oneshot::channel::<()>();
+    let (log_alive, log_has_ended) = oneshot::channel::<()>();
     std::thread::Builder::new().name("node's log".to_owned()).spawn(move || {
         forward_log(log, io::stderr());
-        drop(logging);
+        drop(log_alive);
     })?;
     requests.set_nonblocking(true)?;
     let mut requests = tokio::net::UnixStream::from_std(requests)?;
@@ -95,7 +96,7 @@ pub(crate) async fn run(
     // Serve the requests in a spawned task. Tokio can run that task on the thread that receives a request, which saves waking this thread.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let reason_if_service_fails = async {
-        let part = tokio::select! {
+        let failed_service = tokio::select! {
             _ = files_have_ended => "its files",
             ended = &mut serving => match ended {
                 Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -106,13 +107,14 @@ pub(crate) async fn run(
         };
         // The broker and the request server also end when the child exits. Wait, because the child's exit status is the better explanation.
         tokio::time::sleep(EXIT_TIMEOUT).await;
-        format!("it was killed, because the keeper could no longer serve {part}")
+        format!("it was killed, because the keeper could no longer serve {failed_service}")
     };
     let overdue = async {
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // Send the heartbeat from a spawned task, so that it continues while this thread is blocked on a terminal.
+    // Send the heartbeat from a spawned task, so that it continues even if this thread blocks, for example when it logs to a paused
+    // terminal.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
@@ -123,6 +125,7 @@ pub(crate) async fn run(
         }
     }));
     let exit_reason = tokio::select! {
+        // This branch never completes. It only returns unused memory to the system meanwhile.
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
         exit_reason = reason_if_service_fails => exit_reason,

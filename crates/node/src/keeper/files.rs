@@ -9,8 +9,8 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// System files that the C library reads, mostly to resolve host names. The broker opens these files, because a Landlock rule would stop
-/// applying when DHCP replaces a file.
+/// System files that the C library reads, mostly to resolve host names. A Landlock rule is bound to a file's inode, so it would stop
+/// applying when DHCP replaces the file. The broker therefore opens these files.
 const SYSTEM_FILES: [&str; 10] = [
     "/etc/resolv.conf",
     "/etc/hosts",
@@ -79,7 +79,7 @@ impl Files {
                 (Access::Delete, _) => Right::Delete,
                 (Access::Write, Shape::File) => Right::Write,
                 (Access::Write, Shape::Directory) => Right::Directory,
-                // The files in such a directory have different rights, which `Files::right` decides.
+                // `Access::Parts` marks a directory whose files have different rights. `Files::right` decides those rights.
                 (Access::Parts, _) => Right::Directory,
             };
             if matches!((row.access, row.shape), (Access::Write, Shape::Directory)) {
@@ -117,7 +117,7 @@ impl Files {
         // `file_name` is `None` for a path that ends with `..`, so such a path gets no right.
         let parent = path.parent()?;
         let name = path.file_name()?.to_str()?;
-        // For the same reason, a parent that ends with `..` has no grandparent.
+        // If the parent ends with `..`, then `parent.parent()` is not the real grandparent. Treat such a path as having no grandparent.
         let grandparent = if parent.file_name().is_some() { parent.parent() } else { None };
         if self.writable_directories.iter().any(|directory| directory == parent) {
             return Some(Right::Write);
@@ -129,6 +129,7 @@ impl Files {
         if is_draft_of_writable {
             return Some(Right::Write);
         }
+        // `self.changes` is the directory of suggested changes. The node may create subdirectories there.
         if parent == self.changes {
             return Some(Right::Directory);
         }
@@ -161,11 +162,13 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
     files
 }
 
-/// Returns the paths that a node may read without the broker. Leaves out any path that contains the node's own files or one of `secrets`.
+/// Returns the paths that a node may read without the broker. Leaves out a path if the node's own files or one of `secrets` lie at or below
+/// it.
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    // A path may not exist yet, so resolve the links of its nearest existing ancestor.
+    // A path may not exist yet, so resolve the links of its nearest existing ancestor. Every existing directory above the path also
+    // contains that ancestor, so the ancestor can stand for the path.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
     let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();

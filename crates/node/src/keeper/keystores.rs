@@ -28,7 +28,7 @@ const PASSPHRASE_WRONG: &str =
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
     count: usize,
-    /// Why other files of the directory are not used.
+    /// One error for each file in the directory that is not used as a keystore.
     unused: Vec<SignerFileError>,
     keyring: NodeKeyring,
 }
@@ -37,8 +37,8 @@ impl Keystores {
     /// Reads the keystores without decrypting them. An unusable file is logged and skipped.
     ///
     /// # Errors
-    /// The directory cannot be read, has no keystore of this node, or contains a validator's whole key. A whole key must never sign while
-    /// the cluster runs.
+    /// The directory cannot be read, has no keystore of this node, or contains a validator's whole key. A wrong passphrase can also be an
+    /// error. A whole key must never sign while the cluster runs.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -66,8 +66,8 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(unused.into_iter().next().unwrap_or_else(none).into());
         }
-        // Fail early on a wrong passphrase, unless the directory has `keystore-*` files at its top level. Earlier releases started with
-        // such files even if the files did not decrypt.
+        // If all keystores depend on the passphrase, fail early when it is wrong. The exception is a directory with `keystore-*` files at
+        // its top level, because earlier releases let the node start even if such files did not decrypt.
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
@@ -90,10 +90,11 @@ impl Keystores {
     }
 
     /// Decrypts all keystores, to test whether the node could start. If any validator is left without a key share, returns the errors of
-    /// the unusable keystores.
+    /// the unusable keystores. A keystore that is simply absent causes only a warning, so the list can be empty even then.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
+        // Begin with the errors from reading the files, and add the errors from decrypting them.
         let failures = parking_lot::Mutex::new(self.unused);
         self.keyring.fill(&self.directory, 1, |added| failures.lock().extend(added.err()));
         let missing = self.keyring.missing().len();
@@ -108,16 +109,17 @@ impl Keystores {
             );
         }
         let (_, without_own_password) = self.directory.own_passwords();
-        let is_locked = without_own_password > 0 && !self.directory.accepts_passphrase();
+        let is_passphrase_wrong = without_own_password > 0 && !self.directory.accepts_passphrase();
         let mut reasons = Vec::new();
-        if is_locked {
+        if is_passphrase_wrong {
             reasons.push(PASSPHRASE_WRONG.to_owned());
         }
         reasons.extend(failures.into_inner().iter().map(ToString::to_string));
         reasons
     }
 
-    /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, and logged at the start.
+    /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, because `decrypt` tries again
+    /// and logs them.
     pub(crate) fn decrypt_ahead(&self) {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         self.keyring.fill(&self.directory, threads, |_ignored_result| {});
@@ -126,8 +128,8 @@ impl Keystores {
     /// Decrypts the keystores, and leaves one processor free for the node's duties. Returns whether the node has at least one key share
     /// afterwards.
     ///
-    /// `on_usable` is called when more key shares can sign. `on_report` may be expensive, and is called only with each progress report and
-    /// at the end.
+    /// `on_usable` is called when more key shares can sign, but at most once per `BETWEEN_NOTIFICATIONS`. `on_report` lets the caller
+    /// publish the progress. It may be expensive, so it is called only when the progress is logged, and at the end.
     pub(crate) fn decrypt(self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
         // `decrypt_ahead` may have done all the work already.
         if self.keyring.missing().is_empty() {

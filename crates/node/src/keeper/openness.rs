@@ -1,6 +1,6 @@
 //! Decides whether a node runs confined. There are only three causes of an unconfined start:
 //!
-//! - A setting rules confinement out.
+//! - A setting prevents confinement.
 //! - The operator has approved a ceremony, or has restored a backup.
 //! - The system does not support confinement, and the node has never run confined.
 //!
@@ -35,8 +35,8 @@ pub enum UnconfinedReason {
     Pipe,
     /// The operator has approved a key ceremony, and the node has not yet switched to the new cluster lock.
     Ceremony,
-    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. A confined node must never see key
-    /// shares.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. Those shares would pass through
+    /// the node, and a confined node must never see key shares.
     Recovery,
 }
 
@@ -54,14 +54,14 @@ impl UnconfinedReason {
         config: &Config,
         obstacle: impl FnOnce() -> io::Result<Option<String>>,
     ) -> Result<Option<UnconfinedReason>, Error> {
-        if let Some(open) = UnconfinedReason::by_settings(config) {
+        if let Some(reason) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
                 return Err(Error::Setting {
                     flag: "--require-confinement",
-                    why: format!("without it, {open}"),
+                    why: format!("without it, {reason}"),
                 });
             }
-            return Ok(Some(open));
+            return Ok(Some(reason));
         }
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let Some(why) = obstacle().map_err(Error::Confinement)? else {
@@ -73,19 +73,23 @@ impl UnconfinedReason {
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
+        // A ceremony or a recovery runs unconfined on any system, so the obstacle does not matter for this start.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
 
+    /// Returns the reason why the settings prevent confinement, if they do.
     fn by_settings(config: &Config) -> Option<UnconfinedReason> {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
+        // A confined intruder could pose as the keymanager, and receive the keystores.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
+        // A special file may be a pipe. A pipe can be read only once, but both processes need these files.
         if is_special_file(config.data.lock()) || is_special_file(&config.private_key_file) {
             return Some(UnconfinedReason::Pipe);
         }
@@ -116,6 +120,7 @@ impl fmt::Display for UnconfinedReason {
         match self {
             UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
             UnconfinedReason::System(why) => write!(f, ", because {why}"),
+            // The setting is used only at a change of the cluster, to pass the new keystores on.
             UnconfinedReason::KeyManager => f.write_str(
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),

@@ -13,7 +13,8 @@ use crate::changes::addresses;
 use crate::error::Failure;
 use crate::{Config, Error};
 
-/// Encrypts the key shares of the current lock, or of the next lock if `is_next`. This is slow, because it decrypts all keystores.
+/// Encrypts the key shares of the current lock, or of the next lock if `is_next`, to the recovery keys in `recipients`. This is slow,
+/// because it decrypts all keystores.
 pub(crate) fn seal(
     config: &Config,
     key: &NodeKey,
@@ -24,7 +25,7 @@ pub(crate) fn seal(
     let keystores = if is_next {
         LockRotation::of(&config.data).output().join(names::KEYSTORES)
     } else {
-        // These are the current keystores, which the next change of the cluster will replace.
+        // `replaced_paths` names the files that are in use now, and that a change of the cluster would replace.
         config.replaced_paths().keystores
     };
     let passphrase = config.validator_keys_passphrase.clone();

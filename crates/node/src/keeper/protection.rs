@@ -1,5 +1,5 @@
-//! Decides whether the new keystores of a cluster change are protected by the node's passphrase. The existing keystores decide this,
-//! because the operator may have removed the passphrase since the node started.
+//! Finds out whether the node's keystores need its passphrase. A cluster change protects the new keystores in the same way. The settings
+//! cannot tell, because the operator may have removed the passphrase since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;
@@ -19,6 +19,7 @@ pub(crate) fn open_shares(
         sources.passphrase = passphrase;
         shares = sources.for_change()?.shares_of_node(lock, own);
     }
+    // The passphrase is back in `sources` only if the first attempt has failed.
     Ok((shares?, sources.passphrase))
 }
 

@@ -14,8 +14,8 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or gives the operator's consent. No request can make or withdraw a ceremony's promise that the key shares
-/// sign nothing after a last epoch.
+/// No request returns a secret, or gives the operator's consent. During a ceremony, the ledger records a last epoch in which the old key
+/// shares may sign. No request can make or withdraw that record.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
@@ -27,8 +27,8 @@ pub(crate) enum Request {
     Prepared,
     /// Begin decrypting the keystores early, to make the start faster. This request is optional.
     DecryptAhead,
-    /// Open the ledger. Allowed only once. `chain` is the content of `chain.json`, and `is_unused` means that no process can have used the
-    /// key shares yet.
+    /// Open the ledger. Allowed only once. `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with
+    /// new key shares. `is_unused` means in addition that no process can have signed with them yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Wait until the progress of decryption differs from the given value, and then return the validators whose key shares are decrypted.
     /// With `None`, return at once.
@@ -61,13 +61,13 @@ pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Answer {
     Done,
-    /// `None` if the ledger is closed.
+    /// The answer to [`Request::Custody`], or `None` if the ledger is closed.
     Custody(Option<custody::request::Answer>),
     StartupChecks(StartupChecks),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),
-    /// The keeper's CPU time, and its numbers of new warnings and errors for each log topic.
+    /// The keeper's CPU time. For each log topic, also the numbers of warnings and errors since the previous request.
     Usage {
         processor: Duration,
         logged: BTreeMap<String, [u64; 2]>,

@@ -1,4 +1,5 @@
-//! Applies the startup checks that `change::start` selects: updates their marker files, and logs the checks.
+//! Prepares the rollback check and the doppelganger check of a start. `change::start` decides which checks are needed, and the node runs
+//! them later. This module logs the decision, and updates the files that mark a check as pending.
 
 use change::node_state::Watch;
 use change::start::{Circumstances, Precautions};
@@ -11,7 +12,7 @@ use crate::{Config, Error};
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct StartupChecks {
-    /// Whether the rollback check is skipped.
+    /// Whether the node trusts its ledger to be up to date, and so skips the rollback check.
     pub(crate) trusts_ledger: bool,
     /// The length of the doppelganger check in epochs, or zero for no check.
     pub(crate) doppelganger_epochs: u64,
@@ -21,7 +22,8 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `are_shares_unused` means that no process can have used the key shares yet.
+    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means in addition that no process can
+    /// have signed with them yet.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,
@@ -59,6 +61,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     let epochs = config.doppelganger_epochs;
     let runs_check = match precautions.watch {
         Watch::Skipped => {
+            // After a restore, the check also gives the node time to learn whether the cluster has replaced its key shares.
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",

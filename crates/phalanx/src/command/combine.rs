@@ -38,6 +38,7 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
         eprintln!("The whole keys are encrypted under the passphrase that was given last.");
     }
     let past_signing = history::of_nodes(&lock, &nodes)?;
+    // The list has one file if a signing history is known, and is empty otherwise.
     let files: Vec<Artefact> = past_signing.history.iter().map(history_file).collect();
     // Handle signals only from here on. Before this point nothing is on disk, so a signal can simply end the program.
     let is_stopped = signals::stop_flag()?;
@@ -150,6 +151,7 @@ fn history_file(history: &slashing::Interchange) -> Artefact {
     Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
+/// Tells the operator where the whole keys are, and what is known of their signing history.
 fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -> anyhow::Result<()> {
     let file = names::SIGNING_HISTORY;
     let history = match (&past_signing.history, past_signing.replaced_after) {

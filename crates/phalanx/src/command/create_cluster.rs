@@ -219,11 +219,11 @@ fn print_result(
         format!("cluster {} is in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
         format!("  {nodes} nodes, {threshold} of which make a signature"),
     ];
-    let is_uniform =
+    let all_have_same_addresses =
         arguments.fee_recipient_addresses.len() == 1 && arguments.withdrawal_addresses.len() == 1;
     for (position, validator) in cluster.lock.validators.iter().enumerate() {
         lines.push(format!("  validator {}", validator.group_key));
-        if !is_uniform && let Some(addresses) = definition.addresses_of(position) {
+        if !all_have_same_addresses && let Some(addresses) = definition.addresses_of(position) {
             lines.push(format!("    {}", paid(addresses)));
         }
         if let Some(path) = keystores.get(position) {
@@ -231,9 +231,9 @@ fn print_result(
         }
     }
     lines.push(recipients(definition));
-    let moving =
+    let advice_to_move =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
-    lines.push(moving.to_owned());
+    lines.push(advice_to_move.to_owned());
     if arguments.split_existing_keys {
         lines.push(split::AFTERWARDS.to_owned());
     } else {

@@ -53,7 +53,8 @@ fn protect(
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
-            // Convert the former keystores first, so that an interrupted command can be repeated with the same passphrases.
+            // The node may have kept keystores from before a change of the cluster. Convert those first. If the command is interrupted
+            // there, the current keystores still have the old passphrase, so the same command can be repeated.
             if settings.is_own_keystores(from) {
                 convert_former_keystores(place, old.as_ref(), new.as_ref())?;
             }
@@ -64,7 +65,7 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Re-encrypts the keystores that the node has kept from its former locks.
+/// Re-encrypts the keystores that the node has kept from before changes of the cluster.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -115,7 +116,8 @@ fn new_passphrase(
     if let Some(path) = file {
         return passphrase::accept_new(Passphrase::read(path)?);
     }
-    // Reuse the present passphrase if some keystores still have password files, or if there is no terminal to ask on.
+    // If only some keystores are under the present passphrase, put the others under that passphrase too. Also reuse it if there is no
+    // terminal to ask on.
     let (with_password_file, _) = found.own_passwords();
     if let Some(reused) = present
         && (with_password_file > 0 || !passphrase::can_ask())

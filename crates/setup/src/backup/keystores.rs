@@ -34,8 +34,10 @@ impl Keystores {
         let mut result = Keystores { missing: shares.len(), ..Keystores::default() };
         let Some(directory) = directory.filter(|directory| directory.exists()) else { return Ok(result) };
         let (mut found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        // Ignore other keys: a validator client's directory may also hold shares of other clusters, or whole keys.
+        // Ignore other keys: a validator client's directory may also hold shares of other clusters, or whole keys. A keystore that declares
+        // no public key is kept, and is checked below after decryption.
         found.retain(|key| shares.contains(key));
+        // If the passphrase is missing or wrong, the keystores that need it cannot be tested. They are backed up as they are.
         result.are_locked = !found.accepts_passphrase();
         let (_, without_password_file) = found.own_passwords();
         result.needs_passphrase = without_password_file > 0;
@@ -63,9 +65,7 @@ impl Keystores {
                     "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
                      replaced it",
                 );
-            } else if result.are_locked {
-                // Without the right passphrase the keystore cannot be tested, so it is backed up as it is.
-            } else {
+            } else if !result.are_locked {
                 return unfit("does not open with the passphrase of the others. Put an undamaged copy there");
             }
             // The files are numbered from 0, in the order in which they are added.

@@ -27,7 +27,7 @@ impl Content {
     /// Encrypts the content to the recovery keys `recipients`, and signs the parcel with the node's identity key.
     ///
     /// # Errors
-    /// No recovery key is valid, or the cluster has too many validators.
+    /// No recovery key is valid, or the cluster has too many validators for one parcel.
     pub fn seal(
         &self,
         lock: &Lock,
@@ -59,9 +59,9 @@ impl Content {
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
-    /// The generation of the node's current lock.
+    /// Where the node's current lock stands in the sequence of the cluster's locks.
     pub generation: Generation,
-    /// The last epoch in which the restored shares may sign. `None` unless the node has proof that the cluster has replaced their lock.
+    /// The last epoch in which the restored shares may sign. The epoch is known only if the node has proof that its lock was replaced.
     pub last_epoch: Option<Epoch>,
     /// The node's public identity key.
     pub node: NodePublicKey,
@@ -70,7 +70,7 @@ pub struct Recovering<'a> {
 }
 
 impl Recovering<'_> {
-    /// Decrypts a parcel, after the checks that do not need the parcel's lock.
+    /// Checks the parcel's label, and decrypts the parcel. [`Recovering::open`] also checks the shares against their cluster lock.
     ///
     /// # Errors
     /// [`Error::Parcel`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
@@ -81,7 +81,7 @@ impl Recovering<'_> {
                 "it is that of another operator. Take the file with your number in the present cluster",
             ));
         }
-        // The parcel's lock must be a successor of the restored lock.
+        // The label must name a cluster lock that is newer than the restored lock.
         if !generation.replaces(&self.generation, self.last_epoch) {
             return Err(Error::Parcel("it is outdated, or no newer than the backup"));
         }
@@ -99,6 +99,8 @@ impl Recovering<'_> {
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
+        // The label holds the hash of its cluster lock, the hash of the shares and the number of validators. All three must match
+        // `new_lock`.
         if Generation::of(new_lock, generation.last_old_epoch) != generation {
             return Err(Error::Parcel(
                 "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
@@ -129,12 +131,14 @@ impl Recovering<'_> {
     pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = parcel.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
+        // `shares` is the hash of a lock's key shares.
         let has_new_shares = generation.shares != self.generation.shares;
         if has_new_shares && let Some(last) = generation.last_old_epoch {
             // The new shares must sign only after the last epoch of the old shares.
             return handover::initial_history(keys, last, slots_per_epoch);
         }
-        // Otherwise only the added validators need an entry, which says that they have never signed.
+        // The ledger already has the history of the existing validators. Only the added validators need an entry, which says that they have
+        // never signed.
         let added = keys.skip(self.lock.validators.len());
         let empty_histories = added.map(|key| ValidatorHistory {
             pubkey: key.0,
@@ -155,8 +159,8 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Adds a parcel of newer key shares, and their cluster lock `new_lock`, to the files to restore. Checks both first. The node adopts
-    /// them at its start, as if a peer had sent them.
+    /// Checks a parcel of newer key shares and its cluster lock `new_lock`, and includes both in the restore. At its start, the node adopts
+    /// the parcel and the lock as if a peer had sent them.
     ///
     /// # Errors
     /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.

@@ -17,7 +17,8 @@ use crate::keeper::request::Request;
 /// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
 const SEAL_PAUSE: Duration = Duration::from_secs(300);
 
-/// The pause before a job that writes to the disk may run again. It lets the next reading of the disk show the job's result.
+/// How long a job waits before it runs again, if the job writes to the disk. Meanwhile the node rereads its data directory, and sees the
+/// job's result.
 const WRITE_PAUSE: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -26,7 +27,7 @@ pub(super) struct Jobs {
     recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// The latest attempt of each action that is still due.
+    /// For each action that is still due, the latest attempt to carry it out.
     attempts: Vec<Attempt>,
     pub(super) has_deleted_former: bool,
 }

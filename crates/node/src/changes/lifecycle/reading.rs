@@ -23,7 +23,7 @@ pub(super) struct Reading {
     pub(super) next_failure: Option<String>,
     pub(super) former_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// Whether the ledger has failed to say after which epoch it refuses to sign.
+    /// Whether asking the ledger for the last epoch of the key shares has failed.
     has_ledger_query_failed: bool,
 }
 
@@ -64,6 +64,7 @@ impl Reading {
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
+        // A next lock has a last epoch for the present shares only if it brings new shares.
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
         let uncarried = if has_new_shares {
             Some(&pending_exits(ExitStore::partial(data)) - &pending_exits(lock_rotation.exits()))
@@ -72,8 +73,8 @@ impl Reading {
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
-        // A ceremony or a recovery needs the key shares, so the node leaves its sandbox meanwhile. Both leaving and returning take a
-        // restart.
+        // The sandbox hides the key shares. A ceremony or a recovery needs them, so the node leaves its sandbox meanwhile. Both leaving and
+        // returning take a restart.
         let must_be_unconfined = || UnconfinedReason::temporary_reason_in(data).is_some();
         let needs_restart = match &protocol.context.open {
             Some(reason_for_no_sandbox) => reason_for_no_sandbox.is_temporary() && !must_be_unconfined(),

@@ -57,6 +57,7 @@ impl Surroundings<'_> {
         (urgency, self.remedy_text(remedy))
     }
 
+    /// Describes for the operator why the key shares expire or do not sign. Returns `None` if the shares are current.
     fn cause(&self, state: &SharesState) -> Option<String> {
         Some(match state {
             SharesState::Current => return None,
@@ -97,6 +98,7 @@ impl Surroundings<'_> {
         format!("the key shares of this node expire after epoch {last}, at {}", utc_time(time))
     }
 
+    /// Returns the advice that follows the text of `cause` in a notice, and refers back to that text.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
         // The command refuses to override the proof of a change, unless this operator has abandoned that very change.

@@ -31,8 +31,8 @@ const KEPT: &str = "This node keeps its former key shares in former-locks. Keep 
 
 /// The message after the former key shares were deleted.
 ///
-/// The operator has to destroy the old backups, because they contain the former shares. But the latest of these backups may be the only
-/// copy of the present shares. So the message asks for a new backup first.
+/// The operator has to destroy the old backups, because they contain the former shares. But the latest of these backups may contain the
+/// present shares too, and may be their only backup. So the message asks for a new backup first.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -77,12 +77,13 @@ impl Texts {
         self.show_brake_failure(reading, jobs);
     }
 
-    /// Logs an error if the list of slashed validators cannot be written or read.
+    /// Logs an error if the brake's file cannot be written or read. The brake halts signing after a slashing, and its file lists the
+    /// slashed validators.
     fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
         if let Some(error) = failure
-            && self.note_message("brake")
+            && self.note_and_check_if_new("brake")
         {
             tracing::error!(
                 topic = "ledger",
@@ -93,7 +94,7 @@ impl Texts {
     }
 
     /// Adds a message to those that apply at this step. Returns true if the message is new, so that the caller has to log it.
-    fn note_message(&mut self, text: &str) -> bool {
+    fn note_and_check_if_new(&mut self, text: &str) -> bool {
         let is_first_in_step = self.current_messages.insert(text.to_owned());
         is_first_in_step && !self.previous_messages.contains(text)
     }
@@ -126,7 +127,7 @@ impl Texts {
         status.set_whom_to_ask(advice);
     }
 
-    /// Returns the message that the next lock cannot be read or verified, if that is so.
+    /// If the next lock cannot be read or verified, returns a message for the operator.
     fn next_lock_failure(&self, reading: &Reading, jobs: &Jobs) -> Option<String> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
         let error = failure.map(|(_, why)| why).or(reading.next_failure.as_deref())?;
@@ -152,6 +153,7 @@ impl Texts {
         };
         // At a handover the nodes switch at slightly different moments, so peers briefly announce other key shares. That is shown only
         // once it has lasted for some seconds.
+        // `stops_signing` is true as soon as peers announce other shares. `are_shares_replaced` becomes true only after those seconds.
         let do_peers_have_other_shares = findings.shares.stops_signing();
         let has_lasted = findings.are_shares_replaced;
         let is_brief_mismatch = do_peers_have_other_shares && !has_lasted;
@@ -171,7 +173,7 @@ impl Texts {
             return;
         }
         let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
-        let is_new = self.note_message(&notice.cause);
+        let is_new = self.note_and_check_if_new(&notice.cause);
         if is_new || is_reminder_due {
             self.remind_at = Some(Instant::now() + REMINDER);
             if notice.urgency == Urgency::Alarm {
@@ -193,13 +195,13 @@ impl Texts {
         }
         self.waiting = findings.waiting;
         if let Some(failure) = next_lock_failure {
-            if self.note_message(&failure) {
+            if self.note_and_check_if_new(&failure) {
                 tracing::error!(topic = "change", "{failure}");
             }
             text = Some(failure);
         }
         *context.waiting.lock() = text;
-        if findings.loses_exits && self.note_message(LOSES_EXITS) {
+        if findings.loses_exits && self.note_and_check_if_new(LOSES_EXITS) {
             tracing::warn!(topic = "exit", "{LOSES_EXITS}");
         }
     }
@@ -209,7 +211,7 @@ impl Texts {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
         if let Some((_, error)) = failure
-            && self.note_message(error)
+            && self.note_and_check_if_new(error)
         {
             tracing::warn!(
                 topic = "exit",
@@ -219,7 +221,7 @@ impl Texts {
         }
     }
 
-    /// Shows whether the operator should make a new backup.
+    /// Shows whether the operator should make a new backup. Also warns once the former key shares are deleted.
     fn show_backups(&mut self, reading: &Reading, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &reading.disk;
@@ -235,7 +237,7 @@ impl Texts {
             warnings.push(DELETED);
         }
         for text in warnings {
-            if self.note_message(text) {
+            if self.note_and_check_if_new(text) {
                 tracing::warn!(topic = "backup", "{text}");
             }
         }
@@ -282,9 +284,10 @@ impl Texts {
     }
 }
 
-/// Logs that the node now waits for another moment than before.
+/// Logs the node's next switch, restart or departure, after that event or its time has changed.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
-    // A turn to switch moves to another slot only if the node has postponed it.
+    // The nodes restart one after another to take new validators. If this node's slot for that has changed, the node has postponed its
+    // restart.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
         let time = utc_time(unix_time(&context.spec, postponed_to));
         tracing::info!(
@@ -315,6 +318,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
+            // `open` is the reason why the node runs outside the sandbox.
             let is_outside_sandbox = context.open.is_some();
             if is_outside_sandbox {
                 format!("this node restarts at {} to confine its network code", time(slot))

@@ -24,7 +24,7 @@ pub(crate) struct CatchUp {
     context: Arc<Context>,
     generation: Generation,
     has_caught_up: bool,
-    /// For each peer or file, why it has not provided newer key shares.
+    /// For each source of a parcel, why it has not provided newer key shares. A source is a peer, or a parcel's file on this machine.
     failures: Mutex<BTreeMap<String, String>>,
 }
 
@@ -201,7 +201,8 @@ impl CatchUp {
         }
     }
 
-    /// Returns the status text of a node that was restored from an old backup, and needs newer key shares from its peers.
+    /// Returns the status text for a node that was restored from an old backup. The text says that the node still needs newer key shares,
+    /// or that it has caught up.
     ///
     /// The shares come in a parcel, which is an encrypted backup that the peers hold. While the parcel is missing, the text says how to
     /// get it by hand.

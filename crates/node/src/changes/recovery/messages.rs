@@ -7,7 +7,7 @@ use net::joining::{Host, QuestionLimits};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// The name and version of the recovery protocol.
+/// The name and version of the recovery protocol on the wire. Released nodes use this name, so it must stay.
 pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 2 << 20, answer_bytes: 2 << 20 };
@@ -20,7 +20,7 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 pub(super) enum Request {
     /// Asks for [`News`] about these locks.
     News(Vec<Root>),
-    /// Delivers the proofs for the locks that the receiver has listed in [`News::unsettled`]. The response is empty.
+    /// Delivers proofs that locks were replaced. The receiver has asked for these proofs in [`News::unsettled`]. The response is empty.
     Ends(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<Parcel>),
@@ -36,8 +36,8 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The responding node's own locks for which it lacks a proof that they were replaced. The asking node sends such proofs if it has any.
-    /// Release 0.4.0 leaves this list empty.
+    /// The responding node asks whether these locks of its own were replaced. The other node sends the proofs, if it has any. Release 0.4.0
+    /// leaves this list empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

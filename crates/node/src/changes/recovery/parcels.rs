@@ -70,7 +70,8 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Returns the parcels that this node stores for `node`, and the locks for which it accepts parcels.
+    /// Returns the part of a response that concerns parcels: the labels of the parcels that this node stores for `node`, and the locks for
+    /// which this node accepts parcels.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -125,10 +126,11 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores a parcel of this node. If so, the node lifecycle later seals a new parcel to overwrite it.
+    /// Finds out whether the peer stores a parcel of this node. If so, the node lifecycle later seals a new parcel to overwrite it, because
+    /// a discarded backup could still open the old parcel.
     ///
     /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
-    /// its signature is checked.
+    /// `Parcel::parse` checks its signature.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -164,9 +166,9 @@ impl Parcels {
     }
 
     /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
-    async fn send_parcel(&self, asked: Asked<'_>, label: &Label) -> bool {
+    async fn send_parcel(&self, peer: Asked<'_>, label: &Label) -> bool {
         let Some(parcel) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
-        asked.ask(&Request::Keep(Box::new(parcel))).await.is_some()
+        peer.ask(&Request::Keep(Box::new(parcel))).await.is_some()
     }
 
     /// Deletes the parcels that nobody needs any more.
@@ -186,13 +188,13 @@ impl Parcels {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let context = &self.context;
         let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
-            // A node with a next lock runs unconfined, so it can read the new keystores itself.
-            Some((lock, next)) => {
+            // A node with a next lock runs outside its sandbox, so it can read the new keystores itself.
+            Some((next_lock, next)) => {
                 let is_next_lock = true;
                 parcel::seal(
                     &context.config,
                     &context.key,
-                    (&lock, next.lock.generation),
+                    (&next_lock, next.lock.generation),
                     is_next_lock,
                     recipients,
                 )?
@@ -219,8 +221,8 @@ impl Parcels {
         Ok(())
     }
 
-    /// Describes for the status which peers store this node's parcel of the `latest` lock. Older backups need that parcel to restore the
-    /// node. `labels` lists the parcels on this node's disk.
+    /// Returns a status text that says how many peers store this node's parcel of the `latest` lock. Older backups need that parcel to
+    /// restore the node. `labels` lists the parcels on this node's disk.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();

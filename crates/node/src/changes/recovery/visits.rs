@@ -97,22 +97,23 @@ impl RecoveryProtocol {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster. The temporary host needs an index for each node, so any unused index will do.
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
-        let mut visited = Vec::new();
+        let mut to_visit = Vec::new();
         for (index, public_key) in free_indices.zip(nodes) {
             let known = learned.peers.get(&public_key.to_string()).into_iter().flatten();
             let addresses = known.flat_map(|address| address.parse()).collect();
-            visited.push(PeerConfig { index, public_key, addresses, name: None });
+            to_visit.push(PeerConfig { index, public_key, addresses, name: None });
         }
-        let Some(host) = self.start_visit(visited.clone()).await else { return Vec::new() };
+        let Some(host) = self.start_visit(to_visit.clone()).await else { return Vec::new() };
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
+            // `exchange_proofs` has sent the requested proofs exactly if this node has some. Repeat its lookup to find out.
             let was_sent_proofs =
                 self.context.ends.watch().borrow().proofs_for(&response.unsettled).is_some();
             // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
             if was_sent_proofs { None } else { Some(node.public_key) }
         };
-        let informed = join_all(visited.iter().map(inform)).await;
+        let informed = join_all(to_visit.iter().map(inform)).await;
         host.shutdown().await;
         informed.into_iter().flatten().collect()
     }

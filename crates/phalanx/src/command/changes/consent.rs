@@ -37,7 +37,7 @@ pub(in crate::command) const SAFE_DIGITS: usize = 32;
 pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
     operators: Vec<String>,
-    /// The lines that describe the change, except for changes to the set of operators.
+    /// The lines that describe the change. They do not say which operators join or leave.
     lines: Vec<String>,
     /// For a change of fees, the pairs of the current and the new registration.
     fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
@@ -115,10 +115,10 @@ impl CheckedChange {
             Content::Fees { .. } => {
                 let change =
                     Change { messages: content.registrations(&pending_changes.lock), ..Change::default() };
-                // The address comes from the suggestion, and not from this operator's command line.
-                let names_address = false;
+                // The new fee recipient comes from the suggestion. This operator has not typed that address.
+                let is_address_typed = false;
                 let review = Fees::read(pending_changes.node, &pending_changes.lock)?
-                    .review(&change, names_address)?;
+                    .review(&change, is_address_typed)?;
                 CheckedChange::of_fees(pending_changes, approver, content, review)
             }
             Content::Exit { .. } => {
@@ -217,8 +217,8 @@ impl CheckedChange {
         content: &Content,
     ) -> anyhow::Result<CheckedChange> {
         let me = pending_changes.board().me();
-        let needed = content.check(&pending_changes.lock, unix_now())?;
-        let is_participant = needed.operators.contains(&me);
+        let needed_approvals = content.check(&pending_changes.lock, unix_now())?;
+        let is_participant = needed_approvals.operators.contains(&me);
         if is_participant {
             require_ready_for_ceremony(pending_changes, approver)
                 .context("this node cannot take part in the ceremony")?;
@@ -229,6 +229,7 @@ impl CheckedChange {
         } else {
             checked.describe_new_shares(pending_changes, content)?;
         }
+        // An approval makes the node leave its sandbox, so the operator should make sure that the suggestion is genuine.
         checked.notes.push(
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
@@ -252,6 +253,7 @@ impl CheckedChange {
         let recipients = groups
             .iter()
             .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
+        // Check for burn addresses, from which nobody could recover the money.
         self.warnings = burn::check(pending_changes.lock.definition.fork_version, recipients)?;
         let added: usize = groups.iter().map(|group| group.count as usize).sum();
         let before = pending_changes.lock.validators.len();
@@ -260,7 +262,8 @@ impl CheckedChange {
         self.warnings
             .extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(pending_changes, group)));
         let me = Holder::Operator(pending_changes.key.public_key());
-        if !exit::record::read(pending_changes.node).validators_of(me).is_empty() {
+        let holds_exit_files = !exit::record::read(pending_changes.node).validators_of(me).is_empty();
+        if holds_exit_files {
             self.notes.push(
                 "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits.".to_owned(),
             );
@@ -282,6 +285,7 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
+        // Whether the nodes sign the pending partial exits again with their new shares.
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
             self.notes.push(
@@ -291,9 +295,9 @@ impl CheckedChange {
             );
         }
         if !content.removes(pending_changes.board().me()) {
-            let pending = ExitStore::partial(&pending_changes.node.data());
-            pending.require_readable()?;
-            self.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
+            let partial_exits = ExitStore::partial(&pending_changes.node.data());
+            partial_exits.require_readable()?;
+            self.warnings.extend(screen::pending_exits(partial_exits.by_validator(), carries_exits));
         }
         if matches!(content, Content::NewShares) {
             let caveat = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
@@ -350,14 +354,16 @@ impl CheckedChange {
         (entry, unstored): (&Entry, Option<Statement>),
         answers: FlagAnswers<'_>,
     ) -> anyhow::Result<()> {
-        let verification_number = self.show(pending_changes, entry, !answers.yes)?;
+        let will_ask = !answers.yes;
+        let verification_number = self.show(pending_changes, entry, will_ask)?;
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
         let word_to_type = self.word(entry.content());
         let confirmation =
             ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
         if let Err(error) = confirmation {
             // If the operator says no to a stored suggestion, the suggestion stays open. Explain how to close it.
-            let stays_open = error.is::<terminal::Declined>() && unstored.is_none();
+            let is_stored = unstored.is_none();
+            let stays_open = error.is::<terminal::Declined>() && is_stored;
             if !stays_open {
                 return Err(error);
             }
@@ -389,6 +395,7 @@ impl CheckedChange {
         // Lock the directory of suggestions, so that the node decides nothing meanwhile.
         let directory_lock = pending_changes.claim()?;
         let now = unix_now();
+        // Add both statements to the board in memory first, which checks them. Only then write them to the disk.
         let board = &mut pending_changes.stored.board;
         if let Some(suggestion) = &unstored {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
@@ -427,7 +434,8 @@ impl CheckedChange {
         }
     }
 
-    /// Signs the change's exits or registrations with this node's key shares. Other changes need no such signatures.
+    /// Signs the change's exits or registrations with this node's key shares. Other changes need no such signatures. For exit files, the
+    /// result is encrypted.
     fn sign(
         &self,
         pending_changes: &PendingChanges<'_>,
@@ -436,8 +444,10 @@ impl CheckedChange {
         // Only a change with exits has a `spec`. A signer without a `spec` is for the registrations of a fee change.
         let signatures = match (&self.signer, &self.spec) {
             (Some(signer), Some(spec)) => {
-                let exits = content.signed_exits(&pending_changes.lock);
-                pending_changes.runtime.block_on(signer.exits(&Consent::given_by_operator(&exits), spec))?
+                let exits_to_sign = content.signed_exits(&pending_changes.lock);
+                pending_changes
+                    .runtime
+                    .block_on(signer.exits(&Consent::given_by_operator(&exits_to_sign), spec))?
             }
             (Some(signer), None) => {
                 let registrations = content.registrations(&pending_changes.lock);
@@ -502,14 +512,15 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
     }
 }
 
-/// Checks `--number` against the suggestion's verification number. Then asks the operator to type `word`, unless `--yes` is given.
+/// Checks `--number` against the suggestion's verification number. Only a suggestion that adds an operator has such a number. All operators
+/// compare it with the newcomer, to detect a misused invitation. Then asks the operator to type `word`, unless `--yes` is given.
 fn ask_for_confirmation(
     word: &str,
-    number: Option<&str>,
+    expected_number: Option<&str>,
     given: FlagAnswers<'_>,
     needs_our_approval: bool,
 ) -> anyhow::Result<()> {
-    match (number, given.number) {
+    match (expected_number, given.number) {
         (Some(expected), Some(typed)) if terminal::plain(expected) != terminal::plain(typed) => {
             bail!(
                 "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
@@ -526,7 +537,7 @@ fn ask_for_confirmation(
     if given.yes {
         return Ok(());
     }
-    let question = if number.is_some() {
+    let question = if expected_number.is_some() {
         "Do all operators and the newcomer see this number, and do you approve?"
     } else if needs_our_approval {
         "Approve?"
@@ -564,7 +575,8 @@ fn require_ready_for_ceremony(
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
     // A restored node's shares may have expired since the backup. The node waits for the other operators to confirm that the shares are
-    // current. Restored nodes must not get around that wait by removing a silent operator, or they could sign with expired shares.
+    // current. A ceremony could remove an operator that has not confirmed yet, and so end the wait. The node could then sign with expired
+    // shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"

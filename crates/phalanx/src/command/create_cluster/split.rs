@@ -60,6 +60,7 @@ pub(super) fn examine_directory(
                 path.display()
             ));
         } else if name.ends_with(".json") && is_keystore(path) {
+            // This keystore holds no other key, so it is a second copy of a key that is being split.
             warnings.push(format!(
                 "{} is left out: it names a key that is split from another file",
                 path.display()
@@ -136,8 +137,9 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     Ok(())
 }
 
-/// Whether the file looks like a keystore, with any key.
+/// Whether the file looks like a keystore.
 fn is_keystore(path: &Path) -> bool {
+    // Compared with an empty set of keys, every key is an "other" key.
     let no_keys = BTreeMap::new();
     may_hold_other_key(path, &no_keys)
 }
@@ -158,7 +160,7 @@ fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bo
     }
 }
 
-/// Lists the files and directories below `directory`, without following links. Also returns a warning for each directory that could not be
+/// Lists the files and directories below `root`, without following links. Also returns a warning for each directory that could not be
 /// searched completely.
 fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
     let mut found = Vec::new();

@@ -67,7 +67,8 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
             let signed_exit = SignedVoluntaryExit { message: *message, signature };
             let partial =
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
-            let delivered = deliver_exit(arguments, api_url.iter().cloned().collect(), lock, &partial).await;
+            let node_urls = Vec::from_iter(api_url.clone());
+            let delivered = deliver_exit(arguments, node_urls, lock, &partial).await;
             delivered.with_context(|| {
                 format!(
                     "{done} of {} done, and none from validator {} on",
@@ -107,12 +108,14 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     };
     let has_selection =
         arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
-    // `matches_filters` accepts every validator if no flag names one. Without `--all`, no validator is selected then.
+    // With no flag at all, `matches_filters` would accept every validator. `has_selection` prevents that: exiting all validators takes
+    // `--all`.
     let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
     let writes_files = arguments.output_dir.is_some();
     // Keep the wanted validators that are able to exit.
     let wanted = able(lock, &chain, is_wanted, writes_files)?;
     let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
+    // Refuse an epoch in the future.
     require_begun(epoch, &chain)?;
     let exits: Vec<_> =
         wanted.iter().map(|(key, index)| (*key, VoluntaryExit { epoch, validator_index: *index })).collect();
@@ -173,15 +176,15 @@ async fn deliver_exit(
         pending.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
-    // Do not send the beacon nodes' HTTP headers to the node, because they may contain access keys.
+    // The HTTP headers for the beacon nodes may contain access keys, so do not send them to the Phalanx node.
     let beacon = arguments.beacon.endpoints();
     let node = Endpoints { urls, headers: Vec::new(), ..beacon };
     let submitted = submit_exit_to_node(node, lock, &partial.signed_exit).await;
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // `exit drop` deletes the stored signature, but a running node keeps the signature in memory. That node sees nothing new now, and does
-    // not write the file again. So store the signature here.
+    // A node normally writes a new partial exit to a file. `exit drop` deletes that file, but a running node keeps the signature in memory.
+    // When the same signature is submitted again, the node does not rewrite the file. So write it here.
     if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
         pending.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(

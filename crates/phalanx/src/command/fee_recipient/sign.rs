@@ -25,7 +25,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         Some(path) => change_from_file(path, &lock)?,
         None => change_from_flags(arguments, &fees)?,
     };
-    let review = fees.review(&change, arguments.fee_recipient.is_some())?;
+    let is_address_typed = arguments.fee_recipient.is_some();
+    let review = fees.review(&change, is_address_typed)?;
     let wanted: Vec<GroupKey> = change.messages.iter().map(|message| GroupKey(message.pubkey)).collect();
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;

@@ -12,7 +12,7 @@ use crate::command::changes::pending_changes::PendingChanges;
 use crate::command::exit;
 
 /// Returns a warning for each leaving operator who holds *exit files*. An exit file is a fully signed exit, which its holder can publish at
-/// any time.
+/// any time. An *ejector* is a program that publishes such files on request.
 pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
     let record = exit::record::read(pending_changes.node);
     let mut warnings = Vec::new();
