@@ -31,8 +31,10 @@ pub enum Action {
 
 /// The suggestions for one cluster lock. All times are Unix seconds.
 ///
-/// A method that signs a statement also adds it to the board. The caller must store the statement before any peer gets it. After a restart,
-/// the caller passes the stored statements to a new board in the order of their [`Kind`].
+/// A method that signs a statement also adds it to the board. The caller must store the statement before any peer gets it.
+///
+/// The board accepts a suggestion before its approvals, and the approvals before the signatures. [`Kind`] sorts in that order. So after a
+/// restart, the caller sorts the stored statements by kind, and passes them to a new board.
 #[derive(Clone)]
 pub struct Board {
     lock: Arc<Lock>,
@@ -123,8 +125,8 @@ impl Board {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
-        // An approval counts only with the operator's consent on this machine, because the node does not act without that consent. A
-        // restored node can get its signed approval back from a peer, but not the consent.
+        // The signed approval alone is not enough, because a restored node can get it back from a peer. The node acts only if the local
+        // disk also shows that the operator has approved on this machine (`has_consent`).
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
         accepts_answers && is_asked && !has_answered
@@ -202,14 +204,17 @@ impl Board {
     /// Whether this node's operator is committed to the suggestion `entry`, so that a conflicting `proposed` change has to wait.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
-        if self.ceremony == Some(entry.id) {
-            // While this node is in a ceremony, no second ceremony may begin.
+        let has_begun_its_ceremony = self.ceremony == Some(entry.id);
+        if has_begun_its_ceremony {
+            // A node takes part in only one ceremony at a time.
             if proposed.changes_lock() {
                 return true;
             }
-            // A running or finished ceremony also holds back changes that need no ceremony. A failed ceremony can stay set for a long time.
-            // Operators must be able to change their fees meanwhile, so a failed ceremony does not hold these changes back.
-            return matches!(state, State::Agreed | State::Done);
+            // `proposed` needs no ceremony, like a change of fees. It waits only for a ceremony that is running or has succeeded. A failed
+            // ceremony can remain in `self.ceremony` for a long time, and operators must be able to change their fees meanwhile.
+            let is_ceremony_running = state == State::Agreed;
+            let has_ceremony_succeeded = state == State::Done;
+            return is_ceremony_running || has_ceremony_succeeded;
         }
         match state {
             // An approval commits the operator only until this node has sent its partial signatures. The change may then still lack the
@@ -386,7 +391,7 @@ impl Board {
     /// Signs a statement for this node's operator, and adds it to the board.
     fn sign_and_add(&mut self, body: Body, now: u64) -> Result<Statement, Refusal> {
         let statement = Statement::sign(self.lock.lock_hash, self.me, body, &self.key);
-        self.take(statement.clone(), now)?;
+        let _was_newly_added = self.take(statement.clone(), now)?;
         Ok(statement)
     }
 
@@ -443,8 +448,9 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
 
-/// Checks that the operator may make this statement about the suggestion. Signatures are large, so they are accepted only after enough
-/// operators have approved.
+/// Checks that the operator may make this statement about the suggestion.
+///
+/// Partial signatures take much space. So the board stores them only for a suggestion that enough operators have approved.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
     // The author may make and withdraw a suggestion even if the change does not need the author's approval.
     let is_suggestion_or_withdrawal =
@@ -457,10 +463,10 @@ fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> R
     let is_expected = match body {
         Body::Signatures { signatures, .. } => {
             !content.changes_lock()
-                && entry.had_approvals()
+                && entry.has_reached_enough_approvals()
                 && content.allows_signature_count(signatures.len())
         }
-        Body::Changed { .. } => content.changes_lock() && entry.had_approvals(),
+        Body::Changed { .. } => content.changes_lock() && entry.has_reached_enough_approvals(),
         _ => true,
     };
     if is_expected { Ok(()) } else { Err(Refusal::Misplaced) }

@@ -30,7 +30,7 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` returns an input of up to 32 bytes unhashed. `DOMAIN` alone is longer, so this input is always hashed.
+        // `hash_bytes` hashes only inputs that are longer than 32 bytes. The prefix `DOMAIN` makes sure that this input is long enough.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -61,11 +61,11 @@ impl PeerReports {
 
     /// Returns the peers whose builders differ from those in this node's report `own`.
     ///
-    /// A peer differs if it has another list for the cluster, or if it signs other data in its requests to the builders.
+    /// Two things are compared: the cluster's list of builders, and the data that a node signs in its requests to the builders.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,
-            // The peer's release knows no list of builders, which is the same as an empty list.
+            // The peer runs an older version of Phalanx, which has no list of builders. That counts as an empty list.
             None => !own.list.builders.is_empty(),
         };
         self.reports.iter().filter(|(_, report)| differs(report)).map(|(peer, _)| *peer).collect()

@@ -47,7 +47,7 @@ pub enum Content {
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// No key share signs this change. Each operator still sends the usual statement with its signatures, but that statement is empty.
+    /// This change needs no signatures of validators. So when an operator releases its partial signatures, it sends an empty list.
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
@@ -158,7 +158,9 @@ impl Content {
         )
     }
 
-    /// Returns the lock positions of the validators that sign the change, in the order of their signatures.
+    /// Returns the validators whose fees or exits this change concerns, as positions in the lock.
+    ///
+    /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the same order.
     pub fn signers(&self) -> Vec<u32> {
         match self {
             Content::Fees { groups, .. } => {
@@ -306,20 +308,10 @@ impl Content {
 
     /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
-        let signers = self.signers();
-        if signers.is_empty() || signers.len() > VALIDATORS {
-            return Err(impossible(format!("a suggestion concerns 1 to {VALIDATORS} validators")));
-        }
-        if !is_distinct(&signers) || signers.iter().any(|position| key_at(lock, *position).is_none()) {
-            return Err(impossible("it names a validator twice, or one that the cluster does not have"));
-        }
-        let is_valid_key = |key: &str| {
-            key.len() <= RECIPIENT_CHARACTERS && key.bytes().all(|byte| byte.is_ascii_alphanumeric())
-        };
-        if let Some(encryption_key) = self.recipient()
-            && !is_valid_key(encryption_key)
-        {
-            return Err(impossible("its key for the signatures is not valid"));
+        let validator_positions = self.signers();
+        check_validator_positions(&validator_positions, lock)?;
+        if let Content::ExitFiles { recipient: encryption_key, .. } = self {
+            check_encryption_key(encryption_key)?;
         }
         if let Content::Fees { timestamp, groups } = self {
             check_fees(groups)?;
@@ -375,10 +367,28 @@ impl Content {
     }
 }
 
+/// Checks that a change names a permitted number of validators, each only once, and that the lock has all of them.
+fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refusal> {
+    if positions.is_empty() || positions.len() > VALIDATORS {
+        return Err(impossible(format!("a suggestion concerns 1 to {VALIDATORS} validators")));
+    }
+    if !is_distinct(positions) || positions.iter().any(|position| key_at(lock, *position).is_none()) {
+        return Err(impossible("it names a validator twice, or one that the cluster does not have"));
+    }
+    Ok(())
+}
+
+/// Checks the length and the characters of the public key for which operators encrypt their partial signatures of exits.
+fn check_encryption_key(key: &str) -> Result<(), Refusal> {
+    if key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Err(impossible("its key for the signatures is not valid"));
+    }
+    Ok(())
+}
+
 /// Checks a list of builders that was suggested at `created`, in Unix seconds.
 fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
-    // An agreed list always has a timestamp. `is_agreed` tests only that the timestamp is not zero.
-    let is_undated = !list.is_agreed();
+    let is_undated = list.timestamp == 0;
     // The list with the latest timestamp wins, so a timestamp in the future would block later lists.
     let is_dated_ahead = list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S);
     if is_undated || is_dated_ahead {
@@ -389,11 +399,13 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
     list.check().map_err(|why| impossible(why.to_string()))
 }
 
-/// Checks a change of fees. Each group gives one fee recipient and one gas limit to its validators.
+/// Checks a change of fees. Each group assigns one fee recipient and one gas limit to a list of validators.
+///
+/// The number of groups is limited, every group needs a validator, and no fee recipient may be the zero address.
 fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
-    // The operator gives each group as one value. A group without validators is therefore an unused value.
-    let has_unused_group = groups.iter().any(|group| group.validators.is_empty());
-    if groups.len() > GROUPS || has_unused_group {
+    let has_empty_group = groups.iter().any(|group| group.validators.is_empty());
+    if groups.len() > GROUPS || has_empty_group {
+        // The message calls a group's fee recipient and gas limit a "value".
         return Err(impossible(format!(
             "a suggestion has at most {GROUPS} different values, and no unused one"
         )));

@@ -134,7 +134,9 @@ struct StoredLock {
 }
 
 impl Reports {
-    /// Returns the replacement of `lock` that enough operators report. If two are proven, returns the one that replaced the key shares.
+    /// Returns the change that has replaced `lock`, if enough operators report the same change.
+    ///
+    /// The reports can prove two changes: one that added validators, and one that made new key shares. The latter is returned then.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
         // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
         // reports are possible, because at least two of the three operators take part in every ceremony.
@@ -142,7 +144,7 @@ impl Reports {
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
-        // Adding validators sets no last epoch, and an `End` without a last epoch sorts lowest. So `max` prefers new key shares.
+        // An `End` sorts by `last_epoch`, which is `Some` only for new key shares. So `max` picks the change that made new shares.
         reported_ends().filter(is_proven).max()
     }
 
@@ -158,7 +160,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// Nothing is added if the node is no operator of the lock, or if the node has already made a report of this kind.
+    /// An operator makes at most two reports about a lock: one of added validators, and one of new key shares. A repeated report is not
+    /// added. Nothing is added either if the node is no operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -180,23 +183,27 @@ impl Reports {
 impl Ends {
     /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
-    /// Damaged data is skipped. The node asks its peers about each lock that it still knows, and so gets that lock's reports back.
+    /// Damaged data is skipped. A skipped report is not lost for good as long as the node still knows its lock, because the node requests
+    /// missing reports from its peers.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
         let abandoned_changes = stored.iter().flat_map(|entry| &entry.void).copied().collect();
         let mut ends =
             Ends { node: key.public_key(), key, locks, void: abandoned_changes, removals: BTreeMap::new() };
-        // The running lock goes to the front of the list of locks.
         ends.begin(present);
-        // `take` verifies reports and adds them. It gets one report at a time, so that a damaged report does not discard the others.
         for report in stored.iter().flat_map(|entry| &entry.reports) {
-            let _ = ends.take(std::slice::from_ref(report));
+            ends.add_report_if_valid(report);
         }
         for suggestion in stored.iter().flat_map(|entry| &entry.removals) {
             ends.add_removal(suggestion);
         }
         ends
+    }
+
+    /// Verifies and adds a single report, and ignores an invalid one. In a batch, one invalid report would discard the others too.
+    fn add_report_if_valid(&mut self, report: &Statement) {
+        let _ = self.take(std::slice::from_ref(report));
     }
 
     /// Makes `present` the node's present lock. The earlier locks become former locks.
@@ -268,9 +275,14 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether these are the key shares of one of this node's former locks. A peer that announces them is behind this node.
+    /// Whether a peer has announced the key shares of one of this node's former locks. Such a peer is behind this node.
+    ///
+    /// A former lock that differs only in its validators has the present shares, so these can match too.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
-        self.locks[1..].iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
+        // The first lock is the present one.
+        let former_locks = &self.locks[1..];
+        // A peer announces only the first bytes of its shares' hash.
+        former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
     /// Signs this node's report that a ceremony has replaced the present lock. Returns whether the report is new.
@@ -381,13 +393,14 @@ impl Ends {
         true
     }
 
-    /// Adds the reports and suggestions that another node has sent. Returns whether any of them is new.
+    /// Adds what another node has sent: the reports that locks were replaced, and the *removals*, which are suggestions that removed
+    /// operators. Returns whether anything was new.
     ///
     /// # Errors
     /// As [`Ends::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Refusal> {
         let mut is_new = self.take(&evidence.reports)?;
-        // A sender needs at most one removal for each lock that was asked about.
+        // A request names at most `MAX_ASKED_LOCKS` locks, and an honest answer has at most one removal for each. Any excess is ignored.
         let removals = evidence.removals.iter().take(MAX_ASKED_LOCKS);
         for suggestion in removals {
             is_new |= self.add_removal(suggestion);
@@ -395,7 +408,8 @@ impl Ends {
         Ok(is_new)
     }
 
-    /// Returns the reports about the `asked` locks, with the suggestions that have removed operators from these locks.
+    /// Returns the operators' reports that the `asked` locks were replaced. If a reported change has removed operators, the result also
+    /// includes the suggestion of that change.
     pub fn evidence(&self, asked: &[Root]) -> Evidence {
         let reports = self.reports(asked);
         let reported: BTreeSet<Id> = reports.iter().map(Statement::id).collect();
@@ -405,8 +419,8 @@ impl Ends {
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
     ///
-    /// A peer that cannot dial this node cannot send its own request for proofs. So the peer names the locks in its response to a request
-    /// of this node, and this node then sends the proofs.
+    /// This serves peers that cannot dial this node, and so cannot request proofs. Such a peer lists the `asked` locks when it answers a
+    /// request of this node. The caller then sends the result to that peer.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -442,8 +456,10 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// These are the locks whose key shares are not proven to be replaced. The present lock can be included despite such a proof, because
-    /// the node may still have to learn whether the change has removed its operator.
+    /// The node asks about a lock for one of two reasons:
+    ///
+    /// - The node has no proof that the lock's key shares were replaced.
+    /// - The lock is the present one and was replaced, but the node does not know yet whether the change has removed its operator.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -453,20 +469,21 @@ impl Ends {
         locks
     }
 
-    /// Whether a proven change has replaced the present lock, and this node cannot tell whether the change has removed this node's
-    /// operator.
+    /// Whether a proven change has replaced the present lock, and may have removed this operator without the node's knowledge.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
-        // A node that has reported the new key shares itself took part in the ceremony, and so knows the change.
+        // A node reports new key shares only after taking part in their ceremony. Such a node knows what the change does.
         let has_reported_new_shares = present.position(&self.node).is_some_and(|me| {
             present_reports.by_key.contains_key(&ReportKey { operator: me.0, replaces_shares: true })
         });
         if has_reported_new_shares {
             return false;
         }
-        // Only the suggestion names the removed operators, and a peer that is faulty or runs release 0.4.0 sends the reports without it. So
-        // a missing suggestion can mean either that nobody was removed, or that the suggestion has not arrived.
-        self.end().is_some_and(|end| !self.removals.contains_key(&end.id))
+        let Some(change) = self.end() else { return false };
+        // Only the change's suggestion names the removed operators. A peer omits the suggestion if nobody was removed, but also if the peer
+        // is faulty or runs release 0.4.0. So without the suggestion, this node cannot tell.
+        let has_suggestion = self.removals.contains_key(&change.id);
+        !has_suggestion
     }
 
     /// Returns the operators' reports about the `asked` locks, as many as fit in one message.

@@ -140,7 +140,7 @@ impl Entry {
     }
 
     /// Whether enough operators have approved the suggestion, counting those that declined later.
-    pub(crate) fn had_approvals(&self) -> bool {
+    pub(crate) fn has_reached_enough_approvals(&self) -> bool {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 

@@ -18,9 +18,10 @@ use crate::statement::{Id, Kind, Statement};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
     lock: Root,
+    /// For each suggestion and kind of statement, the operators whose statement the asking node has.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands suggestions to sign exits and keep them as files. Release 0.3.0 and earlier drop such
-    /// suggestions. Without this flag, every answer would send them again.
+    /// Whether the asking node understands suggestions of the kind [`Content::ExitFiles`]. Release 0.3.0 and earlier drop such suggestions.
+    /// Without this flag, every answer would send them again.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.
@@ -57,7 +58,7 @@ impl Question {
         }
         for (id, operators_by_kind) in &self.has {
             for (kind, operators) in operators_by_kind {
-                if operators.iter().any(|operator| !other.has(*id, *kind, *operator)) {
+                if operators.iter().any(|operator| !other.has_statement(*id, *kind, *operator)) {
                     return true;
                 }
             }
@@ -71,21 +72,11 @@ impl Question {
         if self.lock != board.lock().lock_hash {
             return Vec::new();
         }
-        let mut entries = board.entries();
-        let full_authors = self.authors_at_their_limit();
-        entries.retain(|entry| self.understands(entry));
-        entries.retain(|entry| self.has.contains_key(&entry.id) || !full_authors.contains(&entry.author.0));
-        // First come the suggestions that the asking node already has. Within each group, more approvals come first. So an author who
-        // floods the nodes with suggestions cannot crowd out the suggestions of other authors.
-        entries.sort_by_key(|entry| {
-            let is_new_to_asker = !self.has.contains_key(&entry.id);
-            (is_new_to_asker, std::cmp::Reverse(entry.approved().len()))
-        });
         let mut answer = Vec::new();
         let mut bytes = 0;
-        for entry in entries {
+        for entry in self.entries_by_priority(board) {
             for ((kind, operator), statement) in &entry.statements {
-                if self.has(entry.id, *kind, operator.0) {
+                if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
                 }
                 // An answer ends once it has the size of the largest allowed statement. So an answer stays below twice that size.
@@ -99,6 +90,21 @@ impl Question {
         answer
     }
 
+    /// Returns the suggestions that the asking node can accept, the most important first.
+    ///
+    /// An answer has a limited size, and a faulty author could fill it with suggestions that nobody else approves. So the suggestions that
+    /// the asking node already knows come first, and ties are broken by the number of approvals.
+    fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
+        let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
+        let authors_at_limit = self.authors_at_their_limit();
+        let exceeds_author_limit =
+            |entry: &Entry| is_new_to_asker(entry) && authors_at_limit.contains(&entry.author.0);
+        let mut entries = board.entries();
+        entries.retain(|entry| self.understands(entry) && !exceeds_author_limit(entry));
+        entries.sort_by_key(|entry| (is_new_to_asker(entry), std::cmp::Reverse(entry.approved().len())));
+        entries
+    }
+
     /// Whether the asking node's release understands this kind of suggestion.
     fn understands(&self, entry: &Entry) -> bool {
         match entry.content() {
@@ -110,20 +116,19 @@ impl Question {
 
     /// Returns the authors from whom the asking node accepts no more suggestions. That node keeps at most `PER_AUTHOR` for each author.
     fn authors_at_their_limit(&self) -> Vec<u8> {
-        let authors = self
-            .has
-            .values()
-            .filter_map(|operators_by_kind| operators_by_kind.get(&Kind::Suggestion)?.first());
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
-        for author in authors {
-            *suggestions_by_author.entry(*author).or_default() += 1;
+        for signers_by_kind in self.has.values() {
+            // Only one operator signs the suggestion itself, and that operator is the author.
+            let Some(signers) = signers_by_kind.get(&Kind::Suggestion) else { continue };
+            let Some(&author) = signers.first() else { continue };
+            *suggestions_by_author.entry(author).or_default() += 1;
         }
         suggestions_by_author.retain(|_, count| *count >= PER_AUTHOR);
         suggestions_by_author.into_keys().collect()
     }
 
     /// Whether the asking node has this operator's statement of this kind about the suggestion `id`.
-    fn has(&self, id: Id, kind: Kind, operator: u8) -> bool {
+    fn has_statement(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)
             .and_then(|operators_by_kind| operators_by_kind.get(&kind))

@@ -18,7 +18,7 @@ pub enum Holder {
     Operator(NodePublicKey),
     /// `phalanx exit sign` has written partial exits into files.
     File,
-    /// The cluster's other nodes, which hold the partial signatures of exits that this node has sent them.
+    /// The cluster's other nodes. This node has sent them its partial signatures of exits.
     Cluster,
 }
 
@@ -99,7 +99,7 @@ impl ExitRecord {
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
             if !selected.is_empty() {
-                validators_by_text.entry(holder.words_around_validators(lock)).or_default().extend(selected);
+                validators_by_text.entry(holder.sentence_parts(lock)).or_default().extend(selected);
             }
         }
         let mut sentences = Vec::new();
@@ -128,8 +128,8 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author can add its own signatures without telling anyone. So the author may have complete exits as soon as the other signers
-        // are one short of the threshold. Every operator records that, even an operator who has not signed.
+        // The author counts as a holder in two cases. Either this operator has given the author its signatures, or the author can complete
+        // the exits without them. The author can add its own signatures in secret, so it always counts as one signer.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;
@@ -141,7 +141,7 @@ impl Holder {
         Some(Holder::Operator(author.public_key))
     }
 
-    /// The holder's name in output for programs.
+    /// Returns a short label for the holder, which is used in lists of exits and in sentences.
     pub fn name(self, lock: &Lock) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {
@@ -153,8 +153,9 @@ impl Holder {
         }
     }
 
-    /// Returns the texts that stand before and after the number of validators in the sentence about this holder.
-    fn words_around_validators(self, lock: &Lock) -> (String, &'static str) {
+    /// Returns the beginning and the end of the sentence that describes this holder. The caller puts a count such as "3 validators" between
+    /// the two parts.
+    fn sentence_parts(self, lock: &Lock) -> (String, &'static str) {
         match self {
             Holder::Operator(_) => (
                 format!("{} has exit files of", self.name(lock)),

@@ -1,4 +1,4 @@
-//! Keeps a node from publishing an exit that its operator has dropped, which means cancelled.
+//! An operator can cancel ("drop") a pending exit. This module keeps the node from publishing such an exit.
 //!
 //! When this node is restarted or restored, its peers send their partial signatures again. A threshold of these signatures would complete
 //! the exit even without this node's share.
@@ -21,7 +21,9 @@ pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }
 
-/// Whether the operator has cancelled ("dropped") this exit. `has_note` tells whether the node has stored a given [`Dropped`] note.
+/// Whether the operator has cancelled ("dropped") this exit, either singly or together with all exits of the validator.
+///
+/// Each cancellation is stored as a [`Dropped`] note. `has_note` looks a note up in the node's storage.
 pub fn is_dropped(key: GroupKey, epoch: Epoch, has_note: impl Fn(&Dropped) -> bool) -> bool {
     notes_against(key, epoch).iter().any(has_note)
 }

@@ -1,12 +1,15 @@
 //! Changes to a running cluster's fees, validators, key shares or operators. One operator suggests a change, the others approve it, and the
 //! nodes carry it out (docs/protocol/changes.md).
 //!
-//! The crate also decides a node's lifecycle. There, the *ledger* is the slashing protection database, the *brake* is the halt after a
-//! slashing, and a *parcel* is an encrypted backup of a node's key shares that its peers store.
+//! The crate also decides what a node does at its start, after a change and after a restore. That code uses three terms:
+//!
+//! - The *ledger* is the slashing protection database.
+//! - The *brake* halts signing after a slashing.
+//! - A *parcel* is an encrypted backup of a node's key shares, which the node's peers store.
 //!
 //! ```text
 //!   operator ── suggest, approve, decline ──► Board ◄── Question, statements ──► the boards of the peers
-//!                                               │ enough approvals, and the own operator's consent
+//!                                               │ enough operators approve, including this node's
 //!                                               ▼
 //!                                   Action: release signatures, or begin a ceremony (`dkg`)
 //! ```

@@ -19,7 +19,7 @@ mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eth::{Epoch, Slot, Spec};
+use eth::{Epoch, Root, Slot, Spec};
 use qbft::{PeerIndex, Time};
 
 pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
@@ -27,6 +27,7 @@ pub use self::judgements::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, Restored
 use self::judgements::{Comparison, Holder};
 pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
+use crate::end::SharesTag;
 use crate::node_state::Phase;
 use crate::parcel::recipients_hash;
 use crate::switch::{self, MAX_POSTPONEMENTS};
@@ -44,11 +45,11 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The last epoch of the present key shares, if the operators' reports prove one. The field holds the previous step's value, so that
-    /// the ledger is told only of a change.
+    /// The expiry epoch of the key shares that the previous step found in the operators' reports. It is remembered so that the same epoch
+    /// is not sent to the ledger twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The last epoch of the present key shares, if a next lock from a backup names one. The field holds the previous step's value, so that
-    /// the ledger is told only of a change.
+    /// The expiry epoch of the key shares that the previous step found with a newer lock, recovered from a backup. It is remembered so that
+    /// the same epoch is not sent to the ledger twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -73,7 +74,7 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// Whether the question "Can you sign?" has gone to the peers for this turn.
+    /// Whether the node has asked its peers if they can sign during this restart.
     has_asked: bool,
 }
 
@@ -105,7 +106,8 @@ impl Lifecycle {
         self.expire_replaced_shares(facts, &mut step);
         self.sync_brake(facts, &mut step);
         self.compare_locks(facts, &mut step);
-        self.judge_shares(facts, &mut step);
+        judge_shares(facts, &mut step);
+        self.stop_or_resume_engine(facts, &mut step);
         self.doubt_peers(facts, &mut step);
         self.judge_restored_shares(facts, &mut step);
         self.note_replacement(facts, &mut step);
@@ -125,7 +127,10 @@ impl Lifecycle {
     }
 
     /// Tells the ledger to refuse everything after the last epoch of the key shares. Otherwise old and new shares could both sign in one
-    /// epoch. The last epoch has two sources, and each new value is sent once.
+    /// epoch.
+    ///
+    /// The node learns that epoch from the operators' reports, or from a recovered next lock. The ledger is told only when either value is
+    /// new.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.ends.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -172,14 +177,7 @@ impl Lifecycle {
 
     /// Classifies the lock that a peer runs, relative to this node's lock.
     fn classify_peer_lock(&self, operator: &Operator, facts: &Facts<'_>) -> PeerLock {
-        // After `phalanx edit`, an operator may run a second node with new key shares beside its old node. The second node counts only if
-        // this node has missed that change. The sign is that the peer's ledger has a last epoch for the old shares, and the local ledger
-        // has none.
-        let has_peer_last_epoch = operator.has_promised;
-        let has_own_last_epoch = facts.disk.promised.is_some();
-        let have_we_missed_change = has_peer_last_epoch && !has_own_last_epoch;
-        let shares_of_second_node = if have_we_missed_change { operator.second_shares } else { None };
-        if let Some(announced) = operator.other_shares.or(shares_of_second_node) {
+        if let Some(announced) = differing_shares(operator, facts.disk) {
             if facts.ends.are_former_shares(announced) {
                 return PeerLock::FormerShares;
             }
@@ -228,47 +226,40 @@ impl Lifecycle {
         }
     }
 
-    /// Determines the state of the key shares, and stops the engine from signing while more than f peers announce unknown shares.
-    fn judge_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let handover = handover_epoch(facts);
-        step.findings.shares = SharesState::judge(&SharesFacts {
-            phase: facts.disk.node_state.phase,
-            promised: facts.disk.promised,
-            handover,
-            leaves_after: facts.leaves_after,
-            ends: facts.ends,
-            peers: &step.findings.locks,
-        });
-        // Once the shares' last epoch is proven, the state is no longer `Contradicted`. But the ledger stores that epoch a little later. A
-        // stopped engine waits for the ledger, so that expired shares cannot sign in between.
-        let has_ledger_stored_last_epoch = facts.disk.promised.is_some();
-        let awaits_ledger = facts.ends.last_epoch().is_some() && !has_ledger_stored_last_epoch;
-        let must_stop = step.findings.shares.stops_signing() || (self.is_engine_stopped && awaits_ledger);
-        // The engine is told both when it must stop and when it may sign again.
+    /// Stops the engine from signing while more than f peers announce key shares that this node does not know. Lets it resume afterwards.
+    ///
+    /// A proof may then arrive that this node's shares expire. The ledger stores the expiry a little later. The engine stays stopped until
+    /// the ledger has done so, because expired shares could otherwise sign in between.
+    fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
+        let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
+        let is_expiry_proven = facts.ends.last_epoch().is_some();
+        let is_expiry_stored = facts.disk.promised.is_some();
+        let must_stay_stopped = self.is_engine_stopped && is_expiry_proven && !is_expiry_stored;
+        let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
         if must_stop != self.is_engine_stopped {
             self.is_engine_stopped = must_stop;
+            // The engine stops on `true`, and resumes on `false`.
             step.actions.push(Action::PassContradiction(must_stop));
         }
     }
 
-    /// After a restore, sends the engine the set of doubted peers. A doubted peer's attestations do not show that the restored key shares
-    /// are still valid.
+    /// After a restore, tells the engine which peers' attestations are no evidence that the restored key shares are valid.
     ///
-    /// A restored node signs once it sees its peers attest with the same shares. But a ceremony after the backup may have set a last epoch
-    /// for these shares, which the restored ledger lacks. A peer that knows this epoch still attests until the epoch is over. So every peer
-    /// that may know a last epoch is doubted.
+    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have set an
+    /// expiry epoch for these shares. The peers attest until that epoch, and then their ledgers stop them. The restored ledger lacks the
+    /// expiry, so this node would go on signing. Therefore a peer is *doubted* if its ledger may have an expiry.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
-        let has_own_last_epoch = facts.disk.promised.is_some();
-        if self.is_restored && !has_own_last_epoch {
-            let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
-            let may_know_last_epoch = |operator: &Operator| {
-                let has_not_reported = operator.lock.is_none();
-                let has_stored_last_epoch = operator.has_promised;
-                has_stored_last_epoch || has_not_reported
-            };
-            doubted
-                .extend(peers.filter(|(_, operator)| may_know_last_epoch(operator)).map(|(peer, _)| *peer));
+        let have_we_stored_expiry = facts.disk.promised.is_some();
+        if self.is_restored && !have_we_stored_expiry {
+            for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != self.me) {
+                let has_stored_expiry = operator.has_promised;
+                // A peer's report names its lock. Until that report arrives, the peer may have an expiry too.
+                let is_report_missing = operator.lock.is_none();
+                if has_stored_expiry || is_report_missing {
+                    doubted.insert(peer);
+                }
+            }
         }
         if doubted != self.doubted {
             self.doubted = doubted.clone();
@@ -281,7 +272,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // `has_promised` means that the operator's ledger has stored a last epoch for the key shares.
+        // These peers report that their ledgers have stored a last epoch for the key shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -300,8 +291,10 @@ impl Lifecycle {
 
     /// Reports the key shares as replaced once more than f peers have announced other shares for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let do_peers_announce_other_shares = step.findings.shares.stops_signing()
-            || matches!(step.findings.restored, Some(RestoredShares::Replaced(_)));
+        // Each of these two findings means that more than f peers announce other shares.
+        let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
+        let is_restore_outdated = matches!(step.findings.restored, Some(RestoredShares::Replaced(_)));
+        let do_peers_announce_other_shares = is_contradicted || is_restore_outdated;
         if !do_peers_announce_other_shares {
             self.replaced_since = None;
             return;
@@ -310,14 +303,13 @@ impl Lifecycle {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
-    /// Maintains the parcels, which are encrypted backups of key shares. Deletes outdated parcels. Requests a new parcel for each lock
-    /// whose parcel is missing or has outdated recovery keys.
+    /// Deletes outdated *parcels* and requests new ones. A parcel is an encrypted copy of key shares, which the peers store.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
         // While the next lock is unreadable, the peers' parcels for that lock would look outdated and be deleted.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
-        let Disk { node_state, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
+        let Disk { node_state, parcels, .. } = facts.disk;
         let next_lock = facts.disk.next.as_ref().map(|next| &next.lock);
         let next_summary = next_lock.map(|lock| &lock.summary);
         let are_all_kept =
@@ -329,24 +321,27 @@ impl Lifecycle {
         if node_state.phase == Phase::RecoveredLock {
             return;
         }
-        let locks_to_seal = next_lock.into_iter().chain([&self.present]);
+        for lock in next_lock.into_iter().chain([&self.present]) {
+            self.request_parcel_if_needed(lock.summary.hash, facts.disk, step);
+        }
+    }
+
+    /// Requests a new parcel with this lock's key shares, unless the existing parcel is encrypted for the right backups.
+    ///
+    /// A backup holds the secret that decrypts its parcels. So a parcel is also replaced when the operator has discarded such a backup.
+    fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
-        for hash in locks_to_seal.map(|own| own.summary.hash) {
-            let sealed =
-                parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == hash);
-            // An earlier parcel may be readable with discarded backups. It then has to be overwritten, even if no backup needs a parcel.
-            let has_earlier_parcel = sealed.is_some() || *has_parcel_at_peer;
-            let recipients = recovery_keys.recipients(hash, has_earlier_parcel);
-            if recipients.is_empty() {
-                continue;
-            }
-            let is_up_to_date = sealed.is_some_and(|label| label.recipients == recipients_hash(&recipients));
-            if !is_up_to_date {
-                step.actions.push(Action::Keys(KeyAction::Seal(
-                    hash,
-                    recipients.into_iter().map(str::to_owned).collect(),
-                )));
-            }
+        let existing =
+            disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
+        let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
+        let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
+        if recipients.is_empty() {
+            return;
+        }
+        let is_up_to_date = existing.is_some_and(|label| label.recipients == recipients_hash(&recipients));
+        if !is_up_to_date {
+            let recipients = recipients.into_iter().map(str::to_owned).collect();
+            step.actions.push(Action::Keys(KeyAction::Seal(lock, recipients)));
         }
     }
 
@@ -366,14 +361,14 @@ impl Lifecycle {
 
     /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
     fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
-        let former_last_epochs = &facts.disk.former;
+        let former_last_epochs: &[Option<Epoch>] = &facts.disk.former;
         // Former shares are kept for a minimum time after their last epoch. So nothing is deleted while any last epoch is unknown.
         if former_last_epochs.iter().any(Option::is_none) {
             return;
         }
         let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
         let now = self.epoch(facts);
-        let holder = |(&peer, operator): (&PeerIndex, &Operator)| {
+        let describe_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
             let has_recent_attestation =
                 operator.attested_in.is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= now.0);
             let is_me = peer == self.me;
@@ -381,10 +376,9 @@ impl Lifecycle {
             let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
             // A cluster without active validators has no attestations that could show the new shares at work.
             let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
-            let cannot_do_duties = operator.is_unable;
-            (peer, Holder { lock, has_backup, is_unable: cannot_do_duties, has_attested })
+            (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
-        let holders = facts.operators.iter().map(holder).collect();
+        let holders = facts.operators.iter().map(describe_holder).collect();
         let retention = Retention::judge(&holders, latest_last_epoch, now);
         if retention == Retention::Delete {
             step.actions.push(Action::Keys(KeyAction::DeleteFormer));
@@ -414,12 +408,13 @@ impl Lifecycle {
         }
     }
 
-    /// Prepares the switch to new key shares, which take over after `last_epoch`. The new shares sign the pending exits again, unless the
-    /// threshold falls.
+    /// Prepares the switch to new key shares, which take over after `last_epoch`. The pending exits are signed again with the new shares.
+    ///
+    /// If the new lock has a lower threshold, these exits are given up instead. Fewer operators than before could otherwise complete them.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
-        let exits = &facts.disk.uncarried_exits;
-        if exits.is_empty() {
+        let exits_to_sign = &facts.disk.uncarried_exits;
+        if exits_to_sign.is_empty() {
             return;
         }
         if !switch::carries_exits(self.present.threshold, next.lock.threshold) {
@@ -428,7 +423,7 @@ impl Lifecycle {
         }
         let is_before_switch = self.epoch(facts) <= last_epoch;
         if next.is_verified && is_before_switch {
-            step.actions.push(Action::Keys(KeyAction::CarryExits(exits.clone())));
+            step.actions.push(Action::Keys(KeyAction::CarryExits(exits_to_sign.clone())));
         }
     }
 
@@ -446,8 +441,8 @@ impl Lifecycle {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
         let lock_found_epoch = *self.next_lock_found_in.get_or_insert(epoch);
-        // The node delays its switch while peers still need it for the ceremony, but only for a limited time. A turn that is already
-        // scheduled stays scheduled.
+        // Peers may still need this node to finish the ceremony. So the node delays its restart, but only for a limited time. A turn that
+        // is already scheduled stays scheduled.
         let may_schedule = facts.disk.is_ceremony_over
             || switch::has_waited_for_ceremony(lock_found_epoch, epoch)
             || self.turn.is_some();
@@ -485,8 +480,8 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns whether the node may restart now. That is so once the duties of `turn.slot` are done. Before that, the call schedules the
-    /// next step.
+    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, sets `step.wake` to the time of the
+    /// next check.
     ///
     /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
     fn wait_for_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
@@ -530,6 +525,33 @@ impl Lifecycle {
     }
 }
 
+/// Determines the state of the key shares, and adds it to the step's findings.
+fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
+    step.findings.shares = SharesState::judge(&SharesFacts {
+        phase: facts.disk.node_state.phase,
+        promised: facts.disk.promised,
+        handover: handover_epoch(facts),
+        leaves_after: facts.leaves_after,
+        ends: facts.ends,
+        peers: &step.findings.locks,
+    });
+}
+
+/// Returns the key shares that a peer announces, if they differ from this node's shares.
+///
+/// After `phalanx edit`, a peer may run two nodes: the old node, and a second node with new shares. If this node has taken part in that
+/// change, the second node's shares are expected, and so are ignored.
+fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
+    if peer.other_shares.is_some() {
+        return peer.other_shares;
+    }
+    // Taking part in the change stores an expiry epoch for the old shares in a node's ledger.
+    let has_peer_stored_expiry = peer.has_promised;
+    let have_we_stored_expiry = disk.promised.is_some();
+    let have_we_missed_change = has_peer_stored_expiry && !have_we_stored_expiry;
+    if have_we_missed_change { peer.second_shares } else { None }
+}
+
 /// Whether the marker files show that the node has a next lock, but that lock cannot be read.
 fn is_next_lock_unreadable(disk: &Disk) -> bool {
     let expects_next_lock =
@@ -546,8 +568,10 @@ fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     facts.disk.next.as_ref()?.last_epoch
 }
 
-/// Returns whether the deadline has come, and updates `step.wake`. A future deadline becomes the time of the next step. A deadline that has
-/// come clears `step.wake`.
+/// Returns whether the deadline has come.
+///
+/// Always overwrites `step.wake`, the time of the next step: with the deadline if it is still ahead, and with `None` if nothing is left to
+/// wait for.
 fn poll_deadline(deadline_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
     let deadline = Time(deadline_ns);
     if deadline > facts.now {

@@ -32,8 +32,8 @@ pub struct Markers {
 pub struct NodeState {
     /// Which signatures the slashing ledger may lack.
     pub history: History,
-    /// The purpose of the unfinished doppelganger check, if there is such a check. A restored node has [`Wait::RestoredShares`], and any
-    /// other node has [`Wait::OtherClient`].
+    /// Why the node still waits for a doppelganger check, or `None` if no check is under way. The reason is [`Wait::RestoredShares`] after
+    /// a restore, and [`Wait::OtherClient`] in all other cases.
     pub wait: Option<Wait>,
     /// How far a change of the cluster has come.
     pub phase: Phase,
@@ -44,8 +44,8 @@ pub struct NodeState {
 /// How complete the signing history in a node's slashing ledger is. That depends on where the ledger comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The node has kept the ledger itself, so no signatures are known to be missing. The rollback check still runs, unless the operator
-    /// vouches for the ledger.
+    /// This node has written the ledger all along, so no signatures are known to be missing. The rollback check still runs, unless the
+    /// operator vouches for the ledger.
     Own,
     /// The ledger may lack the signatures of the Charon node that ran in this directory.
     AfterCharon,
@@ -70,7 +70,7 @@ pub enum Phase {
     Settled,
     /// The ceremony has begun, and has no result yet.
     InCeremony,
-    /// The next lock waits for the switch. This node has made its shares, and nobody has used them.
+    /// The next lock is ready, and the node has yet to restart with it. The new key shares were made on this machine, and are unused.
     NextLock,
     /// The next lock comes from a backup or a parcel, so another machine may have used its shares.
     RecoveredLock,
@@ -197,10 +197,12 @@ impl NodeState {
         if epochs == 0 {
             return Watch::Skipped;
         }
+        // `wait` holds the reason for a check that an earlier start has begun.
         let has_unfinished_check = self.wait.is_some();
         if has_unfinished_check {
             return Watch::GoesOn;
         }
+        // New shares come from a change of the running cluster. The check would only find the cluster's own attestations.
         if has_new_shares { Watch::Needless } else { Watch::IfKeysWereSplit }
     }
 }

@@ -50,20 +50,18 @@ impl Generation {
     /// Whether a node with the `present` lock may switch to this lock. `last_epoch` is the proven last epoch of the present key shares.
     pub fn replaces(&self, present: &Generation, last_epoch: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // A lock that only adds validators is useless once its key shares have a last epoch.
+            // This lock keeps the present key shares, and can only add validators. If these shares expire, the lock expires with them.
             return self.validators > present.validators && last_epoch.is_none();
         }
-        // Key shares take over after their `last_old_epoch`. In both comparisons below, `None` is earlier than every epoch.
-        //
-        // The candidate's shares must begin later than the present shares began. This rules out older shares.
+        // Key shares take over after their `last_old_epoch`, where `None` sorts before every epoch. Shares that took over later are newer.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // They must also begin only after the present shares end. Otherwise both sets of shares could sign in one epoch.
-        let take_over_after_present_shares = self.last_old_epoch >= last_epoch;
+        // The two sets of shares must not both sign in one epoch. Without a proven last epoch, there is nothing to compare.
+        let take_over_after_present_shares = last_epoch.is_none() || self.last_old_epoch >= last_epoch;
         self.validators >= present.validators && are_shares_newer && take_over_after_present_shares
     }
 
-    /// Chooses the newest usable parcel among those that a peer offers to a restored node. Returns the generation of that parcel's lock,
-    /// which is the lock's place among the cluster's locks. Returns `None` if the node needs no parcel.
+    /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
+    /// Returns the [`Generation`] of the chosen parcel, or `None` if the node needs no parcel.
     ///
     /// `self` describes the restored lock. `ends` has the node's proofs that this lock was replaced, if there are any.
     ///
@@ -73,8 +71,8 @@ impl Generation {
         let generations = offered.iter().map(|label| label.generation);
         let usable = generations.filter(|generation| generation.replaces(self, ends.last_epoch()));
         let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
-        let is_change_proven = ends.end().is_some();
-        if !is_change_proven {
+        let proven_change = ends.end();
+        if proven_change.is_none() {
             // Without a proof, the cluster may have abandoned the parcel's change, and may still sign with the restored shares.
             if newest.is_some() {
                 return Err("it has a parcel, but no proof that the cluster has changed");
@@ -96,7 +94,7 @@ impl Generation {
 pub struct RecoveryKey {
     /// The public key, as a recipient string of the age encryption format.
     pub recipient: String,
-    /// The hash of the lock in that backup.
+    /// The hash of the cluster lock that was backed up when this key was made.
     pub lock: Root,
 }
 
@@ -118,19 +116,19 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the recovery keys for which to encrypt the parcel of `lock`. Each key belongs to one backup.
+    /// Returns the public keys for which to encrypt the parcel of `lock`. Each key belongs to one backup, which holds its secret key.
     ///
-    /// Backups of `lock` itself are left out, because they already have the shares. Including them would be a risk, since a parcel opens
-    /// without the keystores' passphrase.
+    /// Normally only backups of other locks are included, because a backup of `lock` already has these key shares. That backup protects the
+    /// shares with the keystores' passphrase, and a parcel would let a thief of the backup bypass the passphrase.
     ///
-    /// There is one exception: all keys are returned if a parcel exists (`has_parcel`) and all known backups are of `lock`. The existing
-    /// parcel was made for backups of other locks. These are no longer listed, so the operator has discarded them. Whoever finds such a
-    /// backup could open that parcel, so a new parcel has to overwrite it.
+    /// An old parcel (`has_parcel`) may remain after the operator has discarded all backups of other locks. Whoever finds a discarded
+    /// backup could open that parcel, so a new parcel has to overwrite it. In this case, the keys of the remaining backups are returned.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
-        let use_all_keys = has_parcel && self.0.iter().all(|key| key.lock == lock);
+        let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
+        let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
         self.0
             .iter()
-            .filter(|key| use_all_keys || key.lock != lock)
+            .filter(|key| must_overwrite_old_parcel || key.lock != lock)
             .map(|key| key.recipient.as_str())
             .collect()
     }

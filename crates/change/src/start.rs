@@ -56,13 +56,14 @@ pub fn first_action(
 /// skip the rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// The node waits until its peers switch. The marker file stays, so the shares still count as unused if the node is restarted
-    /// meanwhile.
+    /// The node waits until this time, when its peers restart with the new key shares. The file that marks the shares as unused stays on
+    /// disk, in case the node is restarted meanwhile.
     WaitUntil(Time),
-    /// The node durably deletes the marker file, and only then runs. The marker waives the rollback check, so no later process may find it
-    /// once this process has signed.
+    /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. If that file stayed, a later
+    /// start would skip the rollback check although the shares have signed.
     Begin {
-        /// The time from which the node may trust its ledger, if any (see [`UnusedShares::trusted_since`]).
+        /// If this is `Some`, the node skips the rollback check, and counts as running since this time. See
+        /// [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
     },
 }
@@ -97,7 +98,7 @@ pub struct Circumstances {
 pub struct Precautions {
     /// Whether the node trusts its ledger from the start, and so skips the rollback check.
     pub trusts_ledger: bool,
-    /// Whether the node runs the doppelganger check, which watches the chain for another signer.
+    /// The decision about the doppelganger check, which watches the chain for another signer.
     pub watch: Watch,
     /// Whether the node starts from a restored backup.
     pub is_restored: bool,

@@ -59,7 +59,7 @@ pub enum Body {
     Signatures {
         /// The suggestion.
         id: Id,
-        /// The partial signatures, in the order of [`Content::signers`].
+        /// This operator's partial signatures, one for each validator. [`Content::signers`] gives the order of the validators.
         signatures: Vec<SignatureBytes>,
     },
     /// The operator's node has the new lock, signed by all operators.

@@ -316,7 +316,7 @@ impl Engine {
             Input::Ask { request, question } => self.ask(request, question, out),
             Input::Submit { request, submission } => self.submit(request, submission, out),
             Input::Consulted { duty, value, refused } => self.consulted(duty, value, &refused, out),
-            Input::Permitted { duty, permit } => self.permitted(duty, permit, out),
+            Input::Permitted { duty, permit } => self.handle_permit_response(duty, permit, out),
             Input::Verified { job, good } => self.verified(job, &good, out),
             Input::Combined { job, outcomes } => self.combined(job, outcomes, out),
             Input::WatermarkQuery { from, id, query } => self.watermark_query(from, id, &query, out),

@@ -1,5 +1,5 @@
-//! The rollback check: nodes remember what their peers have signed, so that a ledger that was rolled back and a node that
-//! runs twice are noticed (docs/protocol/rollback-check.md).
+//! The rollback check detects two dangers: a slashing ledger that was replaced by an old copy, and a node that runs twice. For this, each
+//! node remembers what its peers have signed (docs/protocol/rollback-check.md).
 //!
 //! The parts are independent. `links` tracks since when each peer has reached this node, and `duplicates` finds peers that run twice.
 //! `own_duplicates` decides whether this node runs twice. `trust` decides whether the local ledger may be trusted, and what may be
@@ -21,7 +21,7 @@ use crate::Reason;
 use crate::window::Window;
 use duplicates::DuplicateDetector;
 use links::Links;
-use own_duplicates::OwnDuplicates;
+use own_duplicates::{OwnDuplicates, REPORT_TIMEOUT_SLOTS};
 use trust::{Clearance, Trust};
 
 /// The highest signatures seen from one node: for each validator, the source and target epochs of attestations and the slot of blocks.
@@ -37,8 +37,8 @@ pub struct PeerMemory {
     pub seen: PeerWatermarks,
     /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset this time.
     pub since: Time,
-    /// For each peer, the time since which its messages have arrived without a gap. A peer is left out if its messages were not arriving at
-    /// the time `until`.
+    /// For each peer, the time since which its messages have arrived without a gap. Lists only the peers that were still in contact when
+    /// this memory was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
     /// When this memory was saved.
     pub until: Time,
@@ -58,9 +58,10 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The timestamp of the peer's last reply to this process. Repeating it proves that the process was running at that time.
+    /// The timestamp from the last reply that the sender got from this peer. By echoing the timestamp, the sender proves to the peer that
+    /// it was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender asks for its own watermarks: the highest signatures that the replying peer has seen from the sender.
+    /// Whether the sender wants to know the highest signatures that the peer has seen from it. The sender checks its ledger against them.
     pub asks: bool,
 }
 
@@ -107,8 +108,8 @@ pub(crate) struct RollbackCheck {
     /// the chain justifies a later source epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
-    /// The timestamp of each peer's latest reply.
-    echoes: BTreeMap<PeerIndex, Time>,
+    /// The timestamp in each peer's latest reply, by that peer's clock. The next query to the peer echoes this timestamp.
+    reply_timestamps: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
 
@@ -126,16 +127,20 @@ impl RollbackCheck {
             previous_clearance: trust.clearance(),
             trust,
             awaits_justification: false,
-            own_duplicates: OwnDuplicates::new(instance, qbft::faults(peers), 2 * window.slot_ns()),
-            echoes: BTreeMap::new(),
+            own_duplicates: OwnDuplicates::new(
+                instance,
+                qbft::faults(peers),
+                REPORT_TIMEOUT_SLOTS * window.slot_ns(),
+            ),
+            reply_timestamps: BTreeMap::new(),
             query_at: instance.began,
         }
     }
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// When this node restarts, its peers send their latest signatures again. So if this node was down for at most `max_downtime_ns`, it
-    /// has missed nothing, and counts as having recorded signatures all along.
+    /// When this node restarts, its peers resend only their latest signatures. That fills a gap of up to `max_downtime_ns`. After such a
+    /// short downtime, this node counts as having recorded signatures without a break.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -162,22 +167,22 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two timestamps from a peer's reply. Together they tell which of this node's signatures the peer can have seen.
+    /// Stores two times from a peer's reply. The peer has seen all signatures that this node made after both times.
     ///
-    /// The peer has been recording signatures since `peer_recording_since`. This node's messages have arrived there without a gap since
-    /// `linked_since`.
-    pub(crate) fn note_listening(
+    /// - `peer_recording_since` is when the peer began to record signatures.
+    /// - `linked_since` is when the last gap in this node's messages to the peer ended.
+    pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
         peer_recording_since: Option<Time>,
         linked_since: Option<Time>,
         clocks_agree: bool,
     ) {
-        // An older release does not report since when it has been recording, so the start of its process is used instead.
-        let reported_since = peer_recording_since.or_else(|| self.peers_began.get(&peer).copied());
-        // If the peer's clock disagrees with the local clock, its timestamp does not show which signatures the peer can have seen.
-        let usable_since = if clocks_agree { reported_since } else { None };
-        self.trust.set_listening_since(peer, usable_since);
+        // An older release does not report `peer_recording_since`, so the start of the peer's process stands in.
+        let peer_process_start = self.peers_began.get(&peer).copied();
+        // A time from the peer's clock is useless if that clock disagrees with the local clock.
+        let recording_since = if clocks_agree { peer_recording_since.or(peer_process_start) } else { None };
+        self.trust.set_recording_since(peer, recording_since);
         self.trust.set_linked_since(peer, linked_since);
     }
 
@@ -251,7 +256,7 @@ impl RollbackCheck {
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
-            echo: self.echoes.get(&to).copied(),
+            echo: self.reply_timestamps.get(&to).copied(),
             asks: self.trust.awaits_claim_of(to),
         }
     }
@@ -259,7 +264,7 @@ impl RollbackCheck {
     /// Stores the timestamp `at` of a peer's reply. The next query repeats `at`, and so proves to the peer that this process was running at
     /// that time.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
-        self.echoes.insert(peer, at);
+        self.reply_timestamps.insert(peer, at);
     }
 
     /// Returns true if it is time to query the peers, and then schedules the next query.
@@ -283,11 +288,12 @@ impl RollbackCheck {
         has_changed
     }
 
-    /// Checks whether these attestations or blocks may be signed. Also remembers, for the status, whether an attestation has to wait for
-    /// the chain to justify a later source.
+    /// Checks whether these attestations or blocks may be signed. Fails with [`Reason::LedgerUnwitnessed`] if one of them could conflict
+    /// with a signature that the ledger has lost.
     ///
-    /// [`Reason::LedgerUnwitnessed`] means that the ledger may lack a conflicting signature.
-    pub(crate) fn allows(&mut self, items: &[Item]) -> Result<(), Reason> {
+    /// An attestation with an early source could surround a lost attestation, and so has to wait for a later justified checkpoint. The call
+    /// records in `awaits_justification` whether that is the case, so that the node's status can show it.
+    pub(crate) fn check_signing(&mut self, items: &[Item]) -> Result<(), Reason> {
         if self.own_duplicates.forbids_signing() {
             return Err(Reason::RunTwice);
         }

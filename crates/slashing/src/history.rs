@@ -143,8 +143,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // All records with these epochs are pruned together. Two such records conflict, so neither may be signed again. If only one of
-            // them stayed, it would look like a harmless repeat.
+            // Several records with these epochs have different signing roots, so none of their messages may be signed again. If one record
+            // stayed, a request for its message would pass as a harmless repeat. So all of them are pruned together.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -154,8 +154,8 @@ impl History {
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
-            // All records of this slot are pruned together. Two such records conflict, so neither may be signed again. If only one of
-            // them stayed, it would look like a harmless repeat.
+            // Several records of this slot have different signing roots, so none of their blocks may be signed again. If one record stayed,
+            // a request for its block would pass as a harmless repeat. So all of them are pruned together.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }

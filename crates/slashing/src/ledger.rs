@@ -150,8 +150,8 @@ impl<S: Store> Ledger<S> {
     /// Replaces the set of slashed validators, for which nothing is permitted. The set is kept only in memory, so a beacon node's wrong
     /// response counts only until the next response.
     ///
-    /// [`check`](Ledger::check) ignores the set. A node votes in consensus only for values that pass `check`, so one slashed validator
-    /// would otherwise block the duties of the others.
+    /// [`check`](Ledger::check) ignores the set. One consensus value serves all validators of a duty, and a node votes only for values that
+    /// pass `check`. If `check` refused a slashed validator, the other validators would miss the duty too.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
@@ -277,30 +277,28 @@ impl<S: Store> Ledger<S> {
     /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has the
     /// highest signatures that peers have seen, without those that this process has sent. Unknown validators are ignored.
     ///
-    /// A validator is certainly behind if `seen` is above everything that the ledger knows of other processes. That validator's floor is
-    /// raised. Messages that this process has permitted at or below `seen` may conflict with the other process's signatures. The ledger
-    /// never permits these messages again, and the caller must stop using their permits.
+    /// Returns two groups of validators, in this order. [`Behind::is_certain`] tells them apart.
     ///
-    /// Returns the validators that are certainly behind, followed by those that are possibly behind. [`Behind::is_certain`] tells the two
-    /// groups apart.
+    /// - *Certainly behind*: `seen` is above everything that the ledger knows of other processes. The validator's floor is raised. Messages
+    ///   that this process has permitted at or below `seen` may conflict with the other process's signatures. The ledger never permits them
+    ///   again, and the caller must stop using their permits.
+    /// - *Possibly behind*: `seen` shows nothing new, but an earlier call may have raised the target epoch without its source epoch.
+    ///   Nothing is written for these validators.
     ///
     /// # Errors
     /// The store fails, or has failed before.
     pub fn reconcile(&mut self, seen: &[(GroupKey, Watermark)]) -> Result<Vec<Behind>, Error> {
         self.require_open()?;
-        let (behind, others): (Vec<_>, Vec<_>) = self.pair_with_inherited(seen).partition(Behind::is_certain);
+        let (behind, others): (Vec<_>, Vec<_>) =
+            self.compare_with_inherited(seen).partition(Behind::is_certain);
         let mut batch = Batch::default();
-        for Behind { key, ledger: known_of_other_processes, seen: seen_by_peers } in &behind {
-            let Some(history) = self.histories.get(key) else { continue };
-            batch.floors.push((*key, history.watermark().raised_to(*seen_by_peers).into()));
+        for validator in &behind {
+            let Some(history) = self.histories.get(&validator.key) else { continue };
+            batch.floors.push((validator.key, history.watermark().raised_to(validator.seen).into()));
             for record in history.records() {
-                // A record above everything that is known of other processes was permitted by this process.
-                let was_permitted_here = known_of_other_processes.is_below(record.what);
-                // The other process may have signed any target or slot up to the highest that the peers have seen.
-                let may_conflict = !seen_by_peers.is_below(record.what);
-                if was_permitted_here && may_conflict {
+                if may_conflict_with_other_process(record.what, validator) {
                     // A second record without a signing root keeps the ledger from permitting this message again.
-                    batch.records.push((*key, Record { signing_root: None, ..record }));
+                    batch.records.push((validator.key, Record { signing_root: None, ..record }));
                 }
             }
         }
@@ -314,10 +312,10 @@ impl<S: Store> Ledger<S> {
         for validator in &behind {
             self.inherited.raise(validator.key, validator.seen);
         }
-        // The caller believes a single peer about a target, but needs f + 1 peers for a source. So an earlier call may have raised only the
-        // target. The ledger then looks up to date, although it may lack an attestation with a higher source.
+        // One peer's report can raise the target, but raising the source takes f + 1 peers. So an earlier call may have raised only the
+        // target, and the ledger may still lack an attestation with a higher source.
         //
-        // A source is normally the epoch just before the target. A wider gap is therefore the sign of this case.
+        // A source is normally the epoch just before its target. If the two are further apart, the source may have been left behind.
         let possibly_behind = others.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
@@ -325,20 +323,19 @@ impl<S: Store> Ledger<S> {
     /// Returns the validators for which another process has signed something that the ledger does not know. `seen` has the highest
     /// signatures of other processes, as peers report them.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores the records that this process has added. A later record of this process would make
-    /// the ledger look up to date, although it lacks the other process's signature.
+    /// [`behind`](Ledger::behind) compares `seen` with all records. This function leaves out the records of this process, because a newer
+    /// record would hide that the other process's signature is missing.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
-        self.pair_with_inherited(seen).filter(Behind::is_certain).collect()
+        let comparisons = self.compare_with_inherited(seen);
+        comparisons.filter(Behind::is_certain).collect()
     }
 
-    /// Pairs each watermark in `seen` with the validator's *inherited* watermark, which goes into [`Behind::ledger`]. Skips unknown
-    /// validators.
+    /// Returns one comparison for each known validator in `seen`, even if the validator is up to date. [`Behind::is_certain`] tells whether
+    /// the ledger lacks a signature.
     ///
-    /// The inherited watermark covers only the signatures of other processes. This process's records are left out, because they could hide
-    /// a missing signature.
-    ///
-    /// The result also includes validators that are up to date, so the caller has to test [`Behind::is_certain`].
-    fn pair_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
+    /// [`Behind::ledger`] is set to the *inherited* watermark, which leaves out this process's records. A newer record of this process
+    /// would lift the watermark above `seen`, and so hide a missing signature.
+    fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
     }
@@ -348,9 +345,10 @@ impl<S: Store> Ledger<S> {
         let mut behind = Vec::new();
         for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
-            let validator = Behind { key, ledger: history.watermark(), seen: watermark };
-            if validator.is_certain() {
-                behind.push(validator);
+            let comparison = Behind { key, ledger: history.watermark(), seen: watermark };
+            let is_seen_above_ledger = comparison.is_certain();
+            if is_seen_above_ledger {
+                behind.push(comparison);
             }
         }
         behind
@@ -420,6 +418,18 @@ impl<S: Store> Ledger<S> {
     fn require_open(&self) -> Result<(), Refusal> {
         if self.is_closed { Err(Refusal::LedgerClosed) } else { Ok(()) }
     }
+}
+
+/// Whether this process has permitted the recorded `message`, and another process may have signed for the same target or slot.
+///
+/// `validator.ledger` must be the watermark that this process has [inherited](Inherited) from other processes.
+fn may_conflict_with_other_process(message: Signable, validator: &Behind) -> bool {
+    let inherited = validator.ledger;
+    // Only this process can have recorded a message above the inherited watermark.
+    let was_permitted_here = inherited.is_below(message);
+    // The other process may have signed any target or slot up to the highest that the peers have seen.
+    let is_above_other_process = validator.seen.is_below(message);
+    was_permitted_here && !is_above_other_process
 }
 
 /// Whether the watermark's source epoch is more than one epoch before its target epoch.

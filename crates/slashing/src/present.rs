@@ -1,4 +1,5 @@
-//! The ledger's limit in time: it permits nothing beyond the next slot, even if consensus has decided on a later slot.
+//! Keeps the ledger from permitting messages for the future. Nothing beyond the next slot is permitted, even if the cluster's nodes have
+//! agreed on such a message.
 
 use eth::{Epoch, Slot};
 

@@ -38,7 +38,7 @@ pub struct Watermark {
 pub struct Floor {
     /// A new attestation needs a source of at least `vote.source`, and a target above `vote.target`. `None` means no limit.
     pub vote: Option<AttestationEpochs>,
-    /// A block needs a higher slot. `None` means no limit.
+    /// The highest slot for which a new block is refused. `None` means no limit.
     pub block: Option<Slot>,
 }
 
@@ -97,8 +97,11 @@ impl Watermark {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),
             Signable::Block { .. } => false,
         };
-        let has_higher_target_or_slot = self.is_below(what);
-        !has_higher_target_or_slot || is_source_earlier
+        let is_at_or_below_watermark = match what {
+            Signable::Attestation { target, .. } => self.vote.is_some_and(|vote| target <= vote.target),
+            Signable::Block { slot } => self.block.is_some_and(|block| slot <= block),
+        };
+        is_at_or_below_watermark || is_source_earlier
     }
 
     /// Returns the parts of this watermark that exceed `other`. An epoch that does not exceed `other` becomes 0. A slot that does not

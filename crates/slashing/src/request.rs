@@ -60,7 +60,8 @@ pub struct Item {
     pub signing_root: Root,
 }
 
-/// One duty for any number of validators, checked and recorded in one commit.
+/// A request for permission to sign the messages of one duty, for any number of validators. The ledger checks the messages, and records
+/// them in one commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// The duty.

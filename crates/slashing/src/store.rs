@@ -9,9 +9,9 @@ use crate::{Floor, Handover, HandoverChange, Record, StoreError};
 
 pub use memory::{Fault, MemoryStore};
 
-/// Keeps a ledger's records. Implemented by the `custody` crate on SQLite and here in memory.
+/// The storage for a ledger's records. The `custody` crate implements it with SQLite, and [`MemoryStore`] implements it in memory.
 ///
-/// A store is opened for one network and holds its exclusive lock as long as it lives.
+/// A store belongs to one network. While a store is open, it has exclusive access to its data.
 pub trait Store {
     /// Returns all stored validators and records. Everything that is returned is durable.
     ///

@@ -45,7 +45,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // A backup of the present lock is enough, even if it is not known to have all key shares.
+    // No backup is known to have all key shares. In that case the reminder depends only on which lock the latest backup has.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(

@@ -44,6 +44,7 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     // The path exists. So if the read finds no file, the path is a broken symbolic link.
     let advice_if_not_found = "Delete the link";
     let json = cluster_files::read(WHAT, path, advice_if_not_found, MAX_BYTES)?;
+    // The file is only written after a slashing. So even a damaged file shows that a validator was slashed.
     let damaged = |error| Error::Invalid {
         what: WHAT,
         path: path.to_owned(),

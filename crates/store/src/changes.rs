@@ -17,11 +17,11 @@ use eth::{Root, SignatureBytes};
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
 
-/// The ending of the file that shows that the operator has approved a suggestion on this machine. The file holds the operator's partial
-/// signatures, if the change needs any, until enough operators have approved.
+/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. It also holds the
+/// operator's partial signatures, if the change needs any, until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
-/// The ending of the file that shows that this node has carried out a suggestion.
+/// The name suffix of a marker file. The marker shows that this node has carried out a suggestion.
 const DONE: &str = "done.json";
 
 /// A board of suggestions, together with the files that store it.
@@ -46,10 +46,11 @@ impl StoredBoard {
         let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.to_string() };
-        let replacement_proofs = ends::read(data, &lock, &key)?;
+        // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
+        let lock_history = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
         // Before it loads any statement, the board must know the abandoned changes and the ceremony that has begun.
-        board.set_void(&replacement_proofs);
+        board.set_void(&lock_history);
         board.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored = StoredBoard { board, directory, handled_files: BTreeSet::new() };
         stored.refresh(now)?;
@@ -197,10 +198,11 @@ impl StoredBoard {
         self.store(approval)
     }
 
-    /// Reads the partial signatures that the operator made when approving the suggestion.
+    /// Reads the partial signatures that the operator made when approving the suggestion. The operator's consent file holds them until
+    /// enough operators have approved.
     ///
     /// # Errors
-    /// The file of the signatures is missing or damaged.
+    /// The consent file is missing or damaged.
     pub fn held_signatures(&self, id: Id) -> Result<Vec<SignatureBytes>, Error> {
         let name = format!("{}.{CONSENT}", id.hex());
         let invalid = |error: serde_json::Error| Error::Invalid {
@@ -211,7 +213,7 @@ impl StoredBoard {
         serde_json::from_slice(&self.read(&name)?).map_err(invalid)
     }
 
-    /// Deletes the operator's consent to a closed suggestion, together with the partial signatures in that file.
+    /// Deletes the consent file of a closed suggestion. That file holds the operator's partial signatures, and records the approval.
     pub fn drop_held_signatures(&mut self, id: Id) {
         let name = format!("{}.{CONSENT}", id.hex());
         self.board.drop_consent(id);
@@ -239,11 +241,10 @@ impl StoredBoard {
             if self.board.entry(id).is_some() {
                 continue;
             }
-            // A consent file holds partial signatures, so it is deleted as early as possible. If the suggestion's file was handled and the
-            // suggestion is still not on the board, the board has refused the suggestion for good.
-            let is_useless_consent = ending == CONSENT && self.has_handled_suggestion_file(id);
-            // A slow local clock makes a valid suggestion look dated in the future, so the board refuses it for now. Therefore other files
-            // stay until they are very old.
+            // A consent file holds partial signatures, so it is deleted as soon as its suggestion is finally refused.
+            let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
+            // Any other refused suggestion may still be accepted later, for example once a slow local clock has reached its date. So its
+            // files stay until they are too old for any suggestion.
             if just_expired.contains(&id) || is_useless_consent || has_outlived_any_suggestion(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -251,12 +252,13 @@ impl StoredBoard {
         }
     }
 
-    /// Whether the file of this suggestion was read and will not be retried. If the board lacks the suggestion nevertheless, the board
-    /// has refused it for good.
-    fn has_handled_suggestion_file(&self, id: Id) -> bool {
+    /// Whether the board has refused this suggestion for good: the suggestion is not on the board, and its file will not be read again.
+    fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
+        // The names are sorted. So if any name has the prefix, the first name from the prefix onwards has it.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
-        first_candidate.is_some_and(|name| name.starts_with(&prefix))
+        let is_never_read_again = first_candidate.is_some_and(|name| name.starts_with(&prefix));
+        is_never_read_again && self.board.entry(id).is_none()
     }
 
     /// Returns the names of all files in the directory that belong to a suggestion.

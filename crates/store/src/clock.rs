@@ -28,7 +28,7 @@ impl Clock {
     pub fn new(genesis_time_s: u64) -> Clock {
         let genesis_ns = i128::from(genesis_time_s) * 1_000_000_000;
         let clock = Clock { origin: Instant::now(), offset_ns: Arc::default(), genesis_ns };
-        clock.offset_ns.store(clock.wall_ns(), Ordering::Relaxed);
+        clock.offset_ns.store(clock.wall_ns_since_genesis(), Ordering::Relaxed);
         clock
     }
 
@@ -68,17 +68,21 @@ impl Clock {
 
     /// Moves the clock forward by `by_ns` in one step, but never beyond wall time.
     pub fn catch_up(&self, by_ns: i64) {
-        self.offset_ns.fetch_add(by_ns.min(self.behind_ns()).max(0), Ordering::Relaxed);
+        let capped_ns = by_ns.min(self.behind_ns());
+        // The clock never moves backwards here.
+        let step_ns = capped_ns.max(0);
+        self.offset_ns.fetch_add(step_ns, Ordering::Relaxed);
     }
 
     /// Returns how far this clock is behind wall time, in nanoseconds. The result is negative if this clock is ahead.
     pub fn behind_ns(&self) -> i64 {
-        self.wall_ns().saturating_sub(self.now().0)
+        self.wall_ns_since_genesis().saturating_sub(self.now().0)
     }
 
-    fn wall_ns(&self) -> i64 {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        i64::try_from(since_epoch.as_nanos() as i128 - self.genesis_ns).unwrap_or(i64::MAX)
+    /// Returns the nanoseconds since the chain's genesis, according to the system clock.
+    fn wall_ns_since_genesis(&self) -> i64 {
+        let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        i64::try_from(unix_time.as_nanos() as i128 - self.genesis_ns).unwrap_or(i64::MAX)
     }
 }
 

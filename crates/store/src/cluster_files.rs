@@ -184,9 +184,9 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     configured.collect()
 }
 
-/// Verifies the lock, unless the operator skips the checks, and returns the validators' keys.
+/// Verifies the lock and returns the validators' keys. With `--no-verify`, only decodes the keys.
 ///
-/// Two checks may be skipped here. The builder registrations are verified later. The wallets' signatures are not verified a second time.
+/// The builder registrations are always left for later. The wallets' signatures are left out if they were verified before.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
@@ -197,7 +197,7 @@ fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.wallets_verified {
         checks.retain(|check| *check != Check::WalletSignatures);
     }
-    verified_key_table(lock, &checks, config.data.lock())
+    check_and_decode_keys(lock, &checks, config.data.lock())
 }
 
 /// Decodes the public keys of all validators of a lock. `path` is for the error.
@@ -205,10 +205,12 @@ fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
 /// # Errors
 /// A key is invalid, which only happens in a lock that was not verified.
 pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
-    verified_key_table(lock, &[], path)
+    let no_checks: &[Check] = &[];
+    check_and_decode_keys(lock, no_checks, path)
 }
 
-fn verified_key_table(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
+/// Runs the given checks on the lock, and decodes the public keys of its validators.
+fn check_and_decode_keys(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
     let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
     let keys = keys.map_err(|error| invalid("cluster lock", path, error))?;
     let parsed = lock.validators.iter().zip(keys);
@@ -289,7 +291,8 @@ pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Displ
     Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
 }
 
-/// Runs the pieces of a lock's verification in parallel, with one thread for each available processor.
+/// The machine's processors, as workers for verifying a lock. The verification is split into independent jobs ("pieces"), and one thread
+/// for each processor works through them.
 struct Cores;
 
 impl Workers for Cores {

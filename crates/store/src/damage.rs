@@ -12,9 +12,12 @@ use crate::{DataDirectory, cluster_files, fees, names};
 const MAX_BYTES: usize = 16 << 20;
 
 /// Returns a message for each damaged or unreadable file that the node would ignore at its start.
-pub fn find_damaged_files(data: &DataDirectory, overrides: &Path) -> Vec<String> {
+///
+/// `fee_overrides` is the file with the registrations that change the lock's fee recipients. If the node cannot read that file, these
+/// changes have no effect.
+pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
     let mut messages = Vec::new();
-    if let Err(error) = fees::read(overrides) {
+    if let Err(error) = fees::read(fee_overrides) {
         messages.push(format!("changed fee recipients do not count: {error}"));
     }
     for Row { name, shape, loss: consequence, .. } in names::TABLE {

@@ -34,8 +34,10 @@ impl DataDirectory {
         &self.ledger
     }
 
-    /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory. For most files that have their own flag,
-    /// this is the default path.
+    /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
+    ///
+    /// A command-line flag can move some files. For the lock and the ledger, the result is the configured path. For the other such files,
+    /// the result is the default path.
     ///
     /// # Panics
     /// The table lacks the name.

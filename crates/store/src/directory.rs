@@ -73,6 +73,9 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
+/// What a closure returns to let `publish` put its draft directory in place. `false` would abort.
+const DRAFT_IS_COMPLETE: bool = true;
+
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
 ///
 /// # Errors
@@ -84,7 +87,7 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
             write_file(&draft.join(path), bytes, *mode)?;
         }
         sync_directory(draft)?;
-        Ok(true)
+        Ok(DRAFT_IS_COMPLETE)
     })
 }
 
@@ -94,8 +97,7 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
 /// The files first go into a temporary directory, the *draft*. `finish` can add more files to the draft before it is put in place.
 ///
 /// # Errors
-/// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); or the files cannot be
-/// written.
+/// The directory is not empty or cannot be created, a killed run has left a draft ([`Error::Leftover`]), or a file cannot be written.
 pub fn write_tree<'a>(
     directory: &Path,
     files: impl IntoIterator<Item = (&'a str, &'a [u8])>,
@@ -106,8 +108,7 @@ pub fn write_tree<'a>(
         let mut created = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
-            // Walk up from the file to the first directory that is already made. `make_private` creates missing ancestors too, but sets the
-            // permissions of only one directory.
+            // `make_private` restricts the permissions of only one directory. So it is called for each new ancestor of the file.
             for parent in path.ancestors().skip(1) {
                 if created.contains(parent) {
                     break;
@@ -121,8 +122,7 @@ pub fn write_tree<'a>(
         for created_directory in &created {
             sync_directory(created_directory)?;
         }
-        let is_complete = true;
-        Ok(is_complete)
+        Ok(DRAFT_IS_COMPLETE)
     })
 }
 

@@ -9,8 +9,8 @@ use cluster::{Artefact, Lock, NodeKey};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The name of the marker by which release 0.3.0 records that the cluster has abandoned a change. The marker lies in the archived directory
-/// of that change's ceremony.
+/// The name of a legacy marker file. When the cluster abandoned a change, release 0.3.0 put this file into the ceremony's archived
+/// directory.
 const VOID: &str = "void";
 
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.

@@ -64,7 +64,7 @@ pub enum Error {
         key: PathBuf,
         /// The path of the cluster lock.
         lock: PathBuf,
-        /// Why the lock does not have the key.
+        /// Why the node's key matches no operator in the cluster lock.
         why: String,
     },
     /// The lock's threshold is below the quorum.
@@ -126,8 +126,10 @@ pub enum Error {
         /// The validator.
         key: cluster::GroupKey,
     },
-    /// A validator's history is only in a file that cannot be renamed to mark it as imported. That file must not start a ledger. If the
-    /// ledger were lost, the next ledger would start from the same file, and lack everything signed in between.
+    /// A validator's signing history is only in a file that cannot be renamed to mark it as imported.
+    ///
+    /// Without the rename, the file would look new at every start. If the ledger were lost, the node would silently rebuild it from this
+    /// outdated file. So the file is not imported at all.
     #[error(
         "the slashing ledger {} cannot begin with {}, which cannot be marked as imported ({cause}): if the ledger \
          were lost, the next one would begin with the same history. If this node has signed before, restore its \
@@ -154,7 +156,7 @@ pub enum Error {
         /// The system's error.
         cause: io::Error,
     },
-    /// The directory cannot be created.
+    /// The path is a broken symbolic link or an invalid name, so no directory can be created there.
     #[error("{:?} is a broken link or no valid directory name. Name another directory", path.display())]
     NoPlace {
         /// The directory.
@@ -179,7 +181,8 @@ pub enum Error {
     /// The slashing ledger cannot be opened.
     #[error(transparent)]
     Ledger(#[from] custody::Error),
-    /// The slashing ledger cannot be read or written.
+    /// An operation on the slashing ledger has failed. Either its storage has failed, or the ledger's rules reject the input, such as a
+    /// history of another network.
     #[error("slashing ledger {}: {cause}", path.display())]
     LedgerRules {
         /// The ledger's path.

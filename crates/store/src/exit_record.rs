@@ -7,7 +7,7 @@ use change::exit_record::ExitRecord;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The longest record that is read. One holder takes about 110 bytes for each validator.
+/// The maximum size of the record's file. The file needs about 110 bytes per validator for each party that holds exit signatures.
 pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the record of exits";

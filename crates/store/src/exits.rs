@@ -15,11 +15,11 @@ use crate::{DataDirectory, Error, directory, names};
 /// The maximum size of an exit's file. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
 
-/// The file extension of a note that the operator has dropped an exit.
+/// The file extension of a *note*: an empty file which records that the operator has cancelled ("dropped") an exit.
 const DROPPED: &str = "dropped";
 
-/// The word that replaces the epoch in the file name of a note, if the operator has cancelled ("dropped") all exits of a validator. Such a
-/// note is an empty file, named after a validator and an epoch.
+/// A cancelled exit is recorded as an empty file named `VALIDATOR-EPOCH.dropped`. This word stands in the place of `EPOCH` if all exits of
+/// the validator are cancelled.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -73,14 +73,14 @@ impl ExitStore {
     pub fn by_validator(&self) -> Vec<(GroupKey, SignedVoluntaryExit)> {
         let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
         let paths = entries.filter_map(Result::ok).map(|entry| entry.path());
-        let stored = |path: PathBuf| {
+        let read_exit = |path: PathBuf| {
             let (key, _) = path.file_name()?.to_str()?.split_once('-')?;
             let key = GroupKey(key.parse().ok()?);
             let exit = read(&path).ok()?;
-            let has_own_name = path == self.path(&key, exit.message.epoch);
-            if has_own_name { Some((key, exit)) } else { None }
+            let name_matches_content = path == self.path(&key, exit.message.epoch);
+            if name_matches_content { Some((key, exit)) } else { None }
         };
-        paths.filter_map(stored).collect()
+        paths.filter_map(read_exit).collect()
     }
 
     /// Stores the partial exits in a set of signatures that this node sends. Errors are logged.
@@ -151,7 +151,7 @@ impl ExitStore {
     /// # Errors
     /// A note cannot be written.
     pub fn note_staying(&self, keys: &BTreeSet<GroupKey>) -> Result<(), Error> {
-        let directory = self.notes();
+        let directory = self.notes_directory();
         make_directory(&directory)?;
         // The notes are empty files, so a single sync of the directory makes all of them durable.
         for path in keys.iter().map(|key| self.note_path(&Dropped(*key, None))) {
@@ -166,19 +166,23 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Returns whether the operator has cancelled ("dropped") this complete exit, so that it must not be published.
+    /// Returns whether this complete exit must be withheld, because the operator has dropped (cancelled) it.
     ///
-    /// This call may write a file. Release 0.3.0 reads only notes that name an epoch, and must not publish the exit after a downgrade. So
-    /// if only the note for all epochs exists, a note for this epoch is added.
+    /// If so, the call may also write a file, which keeps the exit withheld after a downgrade to release 0.3.0.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
-        if !self.is_dropped(key, epoch) {
-            return false;
+        let is_dropped = self.is_dropped(key, epoch);
+        if is_dropped {
+            self.note_dropped_for_old_release(key, epoch);
         }
+        is_dropped
+    }
+
+    /// Makes sure that a dropped exit has a file which names its epoch. Release 0.3.0 does not know the file that drops all epochs at once.
+    fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // An error is ignored, because this release also reads the note for all epochs. The next call retries the write.
+            // An error is ignored, because this release does not need the file. The next call retries the write.
             let _ = self.note_dropped(key, epoch);
         }
-        true
     }
 
     /// Deletes the notes that forbid this exit. Call this when the operator signs or approves the exit again.
@@ -202,23 +206,23 @@ impl ExitStore {
     /// Moves the files that record cancelled ("dropped") exits into `successor`, the store of the new key shares. These notes are about
     /// validators, so they stay valid when the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
-        let entries = fs::read_dir(self.notes()).into_iter().flatten().flatten();
+        let entries = fs::read_dir(self.notes_directory()).into_iter().flatten().flatten();
         for note in entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED)) {
-            let path = successor.notes().join(note.file_name());
+            let path = successor.notes_directory().join(note.file_name());
             fs::rename(note.path(), &path).map_err(|cause| Error::Write { path, cause })?;
         }
-        directory::sync_directory(&successor.notes())
+        directory::sync_directory(&successor.notes_directory())
     }
 
-    /// Returns the directory with the markers of dropped exits. The stores of partial and of complete exits both keep their markers in the
-    /// directory of partial exits.
-    fn notes(&self) -> PathBuf {
+    /// Returns the directory with the notes of dropped exits. That is always the directory of partial exits (`names::EXITS`), even for the
+    /// store of complete exits.
+    fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }
 
     fn note_path(&self, Dropped(key, epoch): &Dropped) -> PathBuf {
         let epoch = epoch.map_or(ANY_EPOCH.to_owned(), |epoch| epoch.to_string());
-        self.notes().join(format!("{key}-{epoch}.{DROPPED}"))
+        self.notes_directory().join(format!("{key}-{epoch}.{DROPPED}"))
     }
 
     /// Checks that all files can be opened, so that [`ExitStore::by_validator`] skips none for lack of permission.
@@ -262,7 +266,9 @@ fn make_directory(path: &Path) -> Result<(), Error> {
     }
     fs::create_dir_all(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })?;
     directory::give_to_owner_of_parent(path);
-    directory::sync_directory(&path.with_file_name("."))
+    // Unlike `Path::parent`, this gives `.` for a relative path of one component.
+    let parent = path.with_file_name(".");
+    directory::sync_directory(&parent)
 }
 
 fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {

@@ -10,8 +10,8 @@
 //! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
 //!
 //! To change a validator's fees, the operators jointly sign a new registration. The newest registration replaces the registration in the
-//! cluster lock. A registration with a future timestamp does not count yet, because a correction with today's timestamp could not replace
-//! it.
+//! cluster lock. A registration with a future timestamp is ignored until that time. Otherwise it would stay the newest, and block every
+//! correction until then.
 //!
 //! The file of these newer registrations has Charon's format and name, and both programs read and write it.
 
@@ -161,19 +161,20 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
 
 /// The fee recipients that the node used most recently, for the validators whose recipient was changed after the cluster's creation.
 ///
-/// These values have no signatures, so they never decide whom a block pays. They only reveal that the file of signed registrations is
-/// outdated.
+/// These values have no signatures, so they never decide whom a block pays. They serve as a cross-check: if the file of signed
+/// registrations names other recipients, that file may be outdated.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
-    /// Each validator's fee recipient, with the recipients that it had shortly before.
+    /// For each validator, the latest fee recipient and any recently replaced recipients.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// When the node wrote these fee recipients to disk.
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the fee recipients that the node used most recently, and the time at which the node stored them. Only validators whose recipient
-/// was changed are listed.
+/// Reads the fee recipients to which the node last directed payments, and the time at which the node stored them. Only validators whose
+/// recipient was changed are listed.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
+    // The file of former recipients also has each validator's latest recipient.
     let path = former::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted: written_at }

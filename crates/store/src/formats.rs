@@ -140,8 +140,9 @@ impl Format {
         // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // Pasted text often lacks its closing braces, and may have lost content with them. So the braces are added only to a signed
-        // document, where lost content makes the signature invalid. A signing history could have lost entries unnoticed.
+        // Pasted text often lacks its closing braces, and may have lost content with them. Adding the braces is safe for a signed document,
+        // because lost content makes the signature invalid. An unsigned document, such as a signing history, is not repaired: nothing would
+        // reveal its lost entries.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {
@@ -223,7 +224,7 @@ fn list_error(file: &[u8]) -> Option<String> {
     if begins_like_list { Some(error.to_string()) } else { None }
 }
 
-/// Returns the offset of the first JSON value in the text that may contain a document.
+/// Returns the offset at which the first JSON object or list begins in the text. The object or list may be wrapped in quotes.
 fn find_json_start(text: &str) -> Option<usize> {
     // An object, a list of objects, a list of strings, a quoted object, and a quoted list.
     const STARTS: [&str; 5] = ["{", "[{", "[\"", "\"{", "\"["];
@@ -237,16 +238,17 @@ fn find_json_start(text: &str) -> Option<usize> {
     None
 }
 
-/// Returns the name of the JSON field whose string value ends at `place`, which is the parser's text `LINE column COLUMN`.
+/// Returns the name of the JSON field whose string value ends at `place`. `place` comes from a parse error, and looks like `3 column 17`.
 fn field_at(file: &[u8], place: &str) -> Option<String> {
     let (line, column) = place.split_once(" column ")?;
     let text = cluster::text::decode(file).ok()?;
     let line_index = line.parse::<usize>().ok()?.checked_sub(1)?;
     let column: usize = column.parse().ok()?;
     let before = text.lines().nth(line_index)?.get(..column)?;
-    // The text must end with `"name": "value"`, which is split at its quotes from the right.
-    let parts: Vec<&str> = before.rsplitn(5, '"').collect();
-    let ["", _value, colon, name, _] = parts[..] else { return None };
+    // The text must end with `"name": "value"`. Splitting it at the last four quotes gives five parts.
+    let mut parts: Vec<&str> = before.rsplitn(5, '"').collect();
+    parts.reverse();
+    let [_, name, colon, _value, ""] = parts[..] else { return None };
     let is_name =
         name.len() <= 32 && name.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
     if is_name && colon.trim() == ":" { Some(name.to_owned()) } else { None }

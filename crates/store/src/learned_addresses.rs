@@ -19,7 +19,8 @@ const MAX_BYTES: usize = 1 << 20;
 pub struct LearnedAddresses {
     /// The public address at which peers last saw this node.
     pub own: Option<Ipv4Addr>,
-    /// Each node's multiaddrs, by its public key. The key is used because a change of the operators can shift their positions.
+    /// Each node's multiaddrs. Nodes are identified by public key and not by position in the lock, because positions can shift when the
+    /// operators change.
     pub peers: BTreeMap<String, Vec<String>>,
 }
 

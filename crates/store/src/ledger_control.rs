@@ -44,7 +44,8 @@ impl LedgerControl {
     /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later.
     ///
     /// # Errors
-    /// The ledger already has a last epoch, or cannot be reached (see the fields of [`LedgerControl`]).
+    /// An earlier ceremony has already set an expiry for the key shares, or the ledger cannot be reached (see the fields of
+    /// [`LedgerControl`]).
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -118,8 +119,8 @@ impl LedgerControl {
         reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
     }
 
-    /// Executes the command directly on the ledger file. A running node locks that file, so the call fails if a node runs without a control
-    /// socket.
+    /// Executes the command directly on the ledger file. This is the fallback if no node answers on the control socket. If a node is
+    /// running nevertheless, it has locked the file, and the call fails.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
         if let Some(refusal) =
@@ -139,8 +140,8 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            // This command stores a last epoch for the key shares. In a copy, that epoch would not stop the real node. The command is
-            // harmless only if the ledger already has this last epoch or a lower one.
+            // The ledger promises to sign nothing after `last_epoch`. A promise in a copy would not stop the real node. So the command is
+            // harmless only if the ledger has already promised this epoch or an earlier one.
             Command::Promise(last_epoch) => {
                 ledger.handover().is_none_or(|stored| stored.last_epoch > last_epoch)
             }
@@ -156,7 +157,7 @@ impl LedgerControl {
         if let Some(clock) = &self.clock {
             return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
         }
-        // `Command::Unchanged` checks that the ledger has no last epoch. It is the only command that works without a clock.
+        // Only one command works without a clock: the check that the ledger is unchanged, that is, has made no such promise.
         if command == Command::Unchanged {
             return Ok(handover::require_no_promise(&ledger));
         }

@@ -39,7 +39,7 @@ pub use markers::{
 /// written.
 ///
 /// # Errors
-/// [`Error::NoLedger`] if both are missing. An unreadable declaration is an error even if there is a ledger.
+/// [`Error::NoLedger`] if both are missing. An unreadable signing history is an error even if there is a ledger.
 pub fn require(data: &DataDirectory) -> Result<(), Error> {
     let path = data.ledger();
     let declared = declaration::find(data)?;
@@ -53,8 +53,10 @@ pub fn require(data: &DataDirectory) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the error for a missing ledger. If a ledger exists at the default path, the error says that the configured path is probably
-/// wrong, because a new ledger would lack that ledger's history.
+/// Returns the error for a missing ledger.
+///
+/// If a ledger exists at the default path, the configured path is probably wrong. The error then points to that ledger, so that the
+/// operator does not create a new one without its history.
 pub fn missing(data: &DataDirectory) -> Error {
     let path = data.ledger().to_owned();
     let usual = data.lock().with_file_name(crate::names::LEDGER);
@@ -67,10 +69,11 @@ pub fn missing(data: &DataDirectory) -> Error {
 /// Opens or creates the ledger, and imports the declared signing histories.
 ///
 /// # Errors
-/// A validator is not in the ledger, and no signing history file lists it ([`Error::NoLedger`], [`Error::NoHistory`]). The only file that
-/// lists it cannot be marked as imported ([`Error::Unmarkable`]). Or a file cannot be used.
+/// - [`Error::NoLedger`] or [`Error::NoHistory`]: a validator is neither in the ledger nor in a signing history file.
+/// - [`Error::Unmarkable`]: a new validator is only in a file that cannot be marked as imported.
+/// - Any other error: a file cannot be used.
 pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
-    open_declared(data, owner).map(|(ledger, _)| ledger)
+    open_and_import_declared(data, owner).map(|(ledger, _)| ledger)
 }
 
 /// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
@@ -110,7 +113,9 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
 /// Checks that this user has write access to the ledger's directory, and to each file of the ledger that exists.
 fn require_writable(ledger: &Path) -> Result<(), Error> {
     let real_path = ledger.canonicalize().unwrap_or_else(|_| ledger.to_owned());
-    let directory = Path::new(".").join(real_path.with_file_name(""));
+    let parent = real_path.with_file_name("");
+    // The parent of a bare file name is the empty path. Joining it to `.` makes it usable, and leaves an absolute path unchanged.
+    let directory = Path::new(".").join(parent);
     let files =
         ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&real_path, suffix));
     let existing_files = files.into_iter().filter(|file| file.exists());
@@ -132,10 +137,9 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 pub struct ImportOutcome {
     /// The ledger's report.
     pub imported: Imported,
-    /// The cluster's validators whose history is still unknown.
+    /// The cluster's validators that are neither in the ledger nor in any history supplied so far.
     ///
-    /// While this list is not empty, no validator is added to the ledger. The histories imported for other new validators wait in a file,
-    /// until a later import covers the validators in this list.
+    /// New validators enter the ledger all at once, when this list is empty. Until then, the histories supplied for them wait in a file.
     pub missing: Vec<GroupKey>,
 }
 
@@ -154,14 +158,12 @@ pub fn import(
     strategy: Strategy,
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
-    // The import is first tried on a ledger in memory. That report is returned if the real import has to wait.
-    let mut trial_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
+    // A trial on a ledger in memory rejects a bad history before anything is written.
+    let trial_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
     let ledger_exists = exists(path)?;
     let unknown = unknown_validators(path, owner)?;
-    // Earlier declarations are kept, because this history may be about other validators.
-    let mut earlier_declarations = declaration::read_all(data, owner)?;
-    earlier_declarations.retain(Declaration::can_be_marked_imported);
-    if unknown.is_empty() && earlier_declarations.is_empty() {
+    let earlier_histories = usable_declared_histories(data, owner)?;
+    if unknown.is_empty() && earlier_histories.is_empty() {
         let imported = with_ledger_path(path, open(path, owner)?.import(history, strategy))?;
         return Ok(ImportOutcome { imported, missing: Vec::new() });
     }
@@ -177,39 +179,70 @@ pub fn import(
         let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
-    let all = [to_declare].into_iter().chain(earlier_declarations.into_iter().map(|earlier| earlier.history));
+    // The earlier histories may be about other validators, so the new declaration includes them.
+    let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(path, error))?;
     let listed_keys = merged.keys();
     let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
     if !listed_keys.is_empty() {
         declaration::write(data, &merged)?;
     }
-    if !missing.is_empty() {
-        // The declaration has to wait. But the validators that the ledger already knows get their history now.
-        if ledger_exists {
-            let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
-            let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
-            // Add the real ledger's conflicts to the report, without duplicates.
-            trial_report.conflicts.retain(|conflict| !conflicts.contains(conflict));
-            trial_report.conflicts.extend(conflicts);
-        }
-        return Ok(ImportOutcome { imported: trial_report, missing });
-    }
+    let imported = if missing.is_empty() {
+        import_for_all_validators(data, owner, history, strategy)?
+    } else if ledger_exists {
+        import_for_known_validators(path, history, strategy, trial_report)?
+    } else {
+        // No ledger can be created yet, so the trial's report is the only one.
+        trial_report
+    };
+    Ok(ImportOutcome { imported, missing })
+}
+
+/// Reads the signing histories that wait in files for their import. Skips a file that cannot be marked as imported, because no validator
+/// may enter the ledger from such a file.
+fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
+    let mut declarations = declaration::read_all(data, owner)?;
+    declarations.retain(Declaration::can_be_marked_imported);
+    Ok(declarations.into_iter().map(|declaration| declaration.history).collect())
+}
+
+/// Finishes an import once every validator of the cluster has a history. Creates the ledger if it is missing.
+fn import_for_all_validators(
+    data: &DataDirectory,
+    owner: &Owner,
+    history: &Interchange,
+    strategy: Strategy,
+) -> Result<Imported, Error> {
     // Once the ledger exists, the node no longer treats its start as the first. So the doppelganger check is requested now.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    let (mut ledger, declaration_report) = open_declared(data, owner)?;
-    // The declaration covered only the validators that the ledger lacked. This second import covers the others.
-    let mut imported = with_ledger_path(path, ledger.import(history, strategy))?;
-    // The first import has already found the conflicts in the declared part, so they are added to the report.
-    imported.conflicts.extend(declaration_report.conflicts);
-    Ok(ImportOutcome { imported, missing })
+    // The declared histories cover the validators that are new to the ledger. `history` then covers the other validators.
+    let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
+    let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
+    report.conflicts.extend(declared_report.conflicts);
+    Ok(report)
+}
+
+/// Imports `history` only for the validators that the ledger at `path` already has. Returns `report`, extended by the new conflicts.
+fn import_for_known_validators(
+    path: &Path,
+    history: &Interchange,
+    strategy: Strategy,
+    mut report: Imported,
+) -> Result<Imported, Error> {
+    let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
+    let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
+    // A conflict is listed only once.
+    report.conflicts.retain(|conflict| !conflicts.contains(conflict));
+    report.conflicts.extend(conflicts);
+    Ok(report)
 }
 
 /// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it.
 ///
-/// Several such files are merged into one history. The exception is an empty history, which is returned without the others.
+/// Several such files are merged into one history. An empty history is never merged, but returned alone, because it has a special meaning:
+/// every validator that the ledger lacks has never signed.
 ///
 /// # Errors
 /// A declaration cannot be read, or two are of different networks.
@@ -222,7 +255,6 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
             found.push((file, history));
         }
     }
-    // An empty history lists no validators, but declares that all unknown validators have never signed. A merge would lose that meaning.
     if let Some(never_signed) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
         return Ok(Some(found.swap_remove(never_signed)));
     }
@@ -293,8 +325,14 @@ pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
     cluster_files::read("signing history", path, "Name an EIP-3076 file", MAX_HISTORY_BYTES)
 }
 
-/// Opens or creates the ledger, and imports all declared histories. Also returns the conflicts that the imports have found.
-fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteStore>, Imported), Error> {
+/// Opens or creates the ledger, and imports the signing history files that wait for it (the *declarations*). Also returns the conflicts
+/// that the imports have found.
+///
+/// Each file is then renamed, which marks it as imported. A file that cannot be renamed is imported again at every start.
+fn open_and_import_declared(
+    data: &DataDirectory,
+    owner: &Owner,
+) -> Result<(Ledger<SqliteStore>, Imported), Error> {
     let path = data.ledger();
     let declarations = declaration::read_all(data, owner)?;
     let ledger_exists = exists(path)?;
@@ -309,7 +347,7 @@ fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteSt
     for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        // A file that cannot be marked is imported at every start, which is not worth a message.
+        // Only a one-time import is logged. The message would otherwise repeat at every start.
         if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();
@@ -343,8 +381,8 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 /// Checks that the operator's signing history files (`declared`) list every validator that the ledger does not know yet (`unknown`). An
 /// exported history can lack validators by mistake. On success, returns `declared` unchanged.
 ///
-/// A file counts only if it can be marked as imported. Otherwise the file would stay in place after its import. If the ledger were then
-/// lost, the next ledger would start from that file, and would lack everything signed in between.
+/// A file counts only if it can be renamed to mark it as imported. An unmarked file would be used again if the ledger were lost. The new
+/// ledger would then lack everything that was signed since the first import.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],

@@ -58,7 +58,8 @@ pub struct NextLock {
     pub last_epoch: Option<Epoch>,
 }
 
-/// Carries a node from its present cluster lock to the next. The state is a directory, in which the next lock waits for the switch.
+/// Moves a node from its present cluster lock to the next. All progress is stored in one directory, which holds the next lock until the
+/// node restarts with it.
 #[derive(Clone, Debug)]
 pub struct LockRotation {
     directory: PathBuf,
@@ -291,8 +292,10 @@ impl LockRotation {
     }
 }
 
-/// Marks the node as having left the cluster, and archives its key shares. A node that has left cannot learn whether the cluster's new
-/// shares work and are backed up. So only the operator deletes the archived shares.
+/// Marks the node as having left the cluster, and archives its key shares.
+///
+/// A node normally deletes its archived shares once the cluster's new shares work and are backed up. A node that has left cannot learn
+/// that, so its operator has to delete them.
 ///
 /// # Errors
 /// The marker file `left-cluster` cannot be written, or the keystores cannot be moved.
@@ -301,7 +304,11 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     if !paths.keystores.exists() {
         return Ok(());
     }
-    former::archive_keystores(&paths.keystores, &own_shares(lock, node), &archive(&paths.data, lock)?, None)
+    let shares = own_shares(lock, node);
+    let archive_directory = archive(&paths.data, lock)?;
+    // Shares without a last epoch are never deleted automatically.
+    let last_epoch = None;
+    former::archive_keystores(&paths.keystores, &shares, &archive_directory, last_epoch)
 }
 
 /// Returns the hash of the lock whose cluster this node has left, if it has left one.
@@ -397,8 +404,10 @@ pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes>
 
 /// Returns the paths of the keystores that hold these shares. Other keystores in the directory are ignored.
 fn keystores_of(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<Vec<PathBuf>, Error> {
-    let (found, _) = KeystoreDirectory::read(directory, None)?;
-    let wanted = found.declared().filter(|(_, key)| key.is_some_and(|key| shares.contains(&key)));
+    let (keystores, _errors) = KeystoreDirectory::read(directory, None)?;
+    // A keystore may state its public key in plain text, so nothing has to be decrypted.
+    let paths_and_keys = keystores.declared();
+    let wanted = paths_and_keys.filter(|(_, stated_key)| stated_key.is_some_and(|key| shares.contains(&key)));
     Ok(wanted.map(|(path, _)| path.to_owned()).collect())
 }
 

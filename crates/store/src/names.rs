@@ -21,8 +21,11 @@ macro_rules! table {
     };
 }
 
-// The labels are the fields of `Row`, where each value is explained. `writer: Both` means the node and the operator's commands.
-// `since_format` is the first version of the backup format that includes the file. `access` is what a sandboxed node may do with the file.
+// Each entry below has a file's name and the fields of its `Row`. The module `row` explains the fields and their values.
+//
+// - `writer: Both` means the node and the operator's commands.
+// - `since_format` is the first version of the backup format that includes the file.
+// - `access` is what a sandboxed node may do with the file.
 table! {
     /// The cluster lock.
     pub LOCK = "cluster-lock.json":
@@ -51,8 +54,8 @@ table! {
     /// The settings with which the node last started.
     pub LAST_START = "last-start.toml":
         place: Lock, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Stays, access: Closed;
-    /// The directory for restored files that originally lay outside the data directory. A command-line flag of the backed-up node pointed
-    /// to each such file. The restored file is named after that flag.
+    /// The directory for restored files that originally lay outside the data directory. Each of these files was configured with its own
+    /// command-line flag, and is named after that flag here.
     pub NAMED_FILES = "named-files":
         place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
     /// The directory with the suggested changes of the cluster.
@@ -143,8 +146,8 @@ table! {
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands do not tell who has exit files";
-    /// The secret key that decrypts the other operators' signatures, if this operator has suggested exit files. Only the command that
-    /// collects these files uses the key.
+    /// The secret key for collecting exits as files. The other operators encrypt their partial signatures for this key. The file exists
+    /// only if this operator has asked for such exits, and only the collecting command uses it.
     pub EXIT_FILES_KEY = "exit-files-key":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
@@ -177,8 +180,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with only the deposits that are still to be made. It exists if the deposit files beside the lock also contain deposits
-/// that were made already, and so must not be used as they are.
+/// The directory with only the deposits that are still to be made. It exists if some deposits were made already. The deposit files beside
+/// the lock still list those deposits, so the operator must use this directory instead.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -186,8 +189,8 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 /// The directory with all that `phalanx up` needs until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// The saved state of the first operator, while the others join a new cluster. It has the invitations, and what this operator has
-/// confirmed.
+/// The saved state of the operator who starts a new cluster and invites the others. The file holds the invitations and this operator's
+/// confirmations while the others join.
 pub const FIRST_OPERATOR: &str = "first.json";
 
 /// The saved state of an invited operator, while it joins a new cluster. It has what the operator has learned and confirmed about that
@@ -198,7 +201,7 @@ pub const INVITED_OPERATOR: &str = "invited.json";
 /// confirmed that suggestion.
 pub const NEWCOMER: &str = "newcomer.json";
 
-/// The lock of a running cluster before a new operator joins. The new operator keeps this file while joining.
+/// A copy of the cluster lock, which a new operator keeps while joining a running cluster. This lock does not list the new operator yet.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
 /// The file to which the operator can copy the new lock by hand, if this node has missed the end of a ceremony.

@@ -87,7 +87,7 @@ impl WatermarkFile {
         let linked =
             old.linked.into_iter().filter_map(|(peer, time)| Some((new_position(peer)?, time))).collect();
         let renumbered = PeerMemory { seen, since: old.since, linked, until: old.until };
-        // An error is ignored. Without the file, the node merely cannot tell its peers that their ledgers are old.
+        // An error is ignored. The watermarks only serve to warn a peer whose ledger was rolled back, so this node can run without them.
         let _ = WatermarkFile::of(data, next.lock_hash).write(&renumbered);
     }
 

@@ -108,6 +108,7 @@ fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
     let data = DataDirectory::at(place.path());
     let codec = Codec::new(vec![node; 4], Arc::new(spec()));
     let mut stored: Vec<(PeerIndex, PartialSet)> = Vec::new();
+    let first_and_last_peer = [0, 3];
     // Each pair is one run of the node: the current epoch, and the slots for which that run stores proofs. An epoch has eight slots. The
     // second run adds to the files of the first run.
     for (now, slots) in [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])] {
@@ -115,10 +116,12 @@ fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
         stored.retain(|(_, set)| spec().epoch_of(set.duty.slot) >= now);
         let store = reopen_and_assert_sets(&data, &codec, now, &stored);
         let duties = slots.iter().flat_map(|slot| DutyKind::ALL.map(|kind| Duty::new(Slot(*slot), kind)));
-        for (duty, peer) in duties.flat_map(|duty| [0, 3].map(|peer| (duty, peer))) {
-            for set in selections(duty, peer) {
-                store.store(PeerIndex(peer), &set, &codec, &spec(), now);
-                stored.push((PeerIndex(peer), set));
+        for duty in duties {
+            for peer in first_and_last_peer {
+                for set in selections(duty, peer) {
+                    store.store(PeerIndex(peer), &set, &codec, &spec(), now);
+                    stored.push((PeerIndex(peer), set));
+                }
             }
         }
         reopen_and_assert_sets(&data, &codec, now, &stored);

@@ -63,8 +63,8 @@ pub enum Backup {
     Omitted,
     /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
     Copied(u64),
-    /// The backup has special code for this file, and does not simply copy it. The number is the first version of the backup format that
-    /// includes the file.
+    /// The backup builds its entry for this file with dedicated code, instead of copying the file. The number is the first version of the
+    /// backup format that includes the file.
     Built(u64),
     /// The file is not in the backup. A restore writes a fresh file.
     Rebuilt,
@@ -79,8 +79,7 @@ pub enum Switch {
     Brought,
     /// The file is deleted.
     Removed,
-    /// `LockRotation::switch` has a special step for this file. Depending on the change, that step replaces the file, writes it or leaves
-    /// it alone.
+    /// A dedicated step of `LockRotation::switch` replaces or creates the file, if the change of the cluster requires that.
     Replaced,
 }
 

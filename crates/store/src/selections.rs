@@ -1,8 +1,10 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! Peers send their selection proofs once an epoch, and some never repeat them. Without stored proofs, a restarted node would need until
-//! the next epoch to learn which validators aggregate. That is all that a lost or damaged file costs, so nothing waits for the disk. The
-//! engine verifies stored proofs as it does those from peers.
+//! A peer sends its selection proofs once an epoch, and may not resend them to a node that has restarted. Without stored proofs, that node
+//! would not know until the next epoch which validators aggregate.
+//!
+//! A lost or damaged file does no other harm, so the node never waits for these writes. The engine verifies stored proofs just like proofs
+//! from peers.
 //!
 //! A peer cannot fill the disk or cause a deletion. Only proofs that the engine has accepted are stored, and only the clock decides which
 //! files are outdated.
@@ -129,15 +131,16 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Appends the queued sets to their files until the store is dropped. A set is skipped if its file would grow beyond `MAX_BYTES`.
+/// Appends each queued set of proofs to its file, as one line, until the store is dropped. A line is skipped if its file would grow beyond
+/// `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // Each open file comes with a byte count. The count also includes skipped lines, so it can exceed the file's real size.
+    // Each open file comes with a byte count. Skipped lines are counted too, so once a line is skipped, all later lines are.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {
             let Some(file_and_size) = open_for_append(directory, &name) else { continue };
             open_files.insert(name.clone(), file_and_size);
-            // A new file is rare, so this is the moment to delete the files of past epochs.
+            // The files of past epochs are deleted only when a file is opened, so that the directory is not scanned for every line.
             let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < current_epoch);
             for path in files(directory).iter().filter(|path| is_past(path)) {
                 let _ = fs::remove_file(path);

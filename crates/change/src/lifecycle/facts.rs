@@ -34,7 +34,7 @@ pub struct Facts<'a> {
 /// The present or the next lock of a node.
 #[derive(Clone, Debug)]
 pub struct OwnLock {
-    /// The lock's hashes and nodes.
+    /// The lock's hash, the hash of its key shares, and the public keys of its nodes.
     pub summary: LockSummary,
     /// The lock's place in the sequence of the cluster's locks.
     pub generation: Generation,
@@ -49,7 +49,7 @@ pub struct Next {
     pub lock: OwnLock,
     /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the node's start would accept the lock.
+    /// Whether the lock has passed the same verification that a node runs when it starts.
     pub is_verified: bool,
 }
 
@@ -108,7 +108,7 @@ pub struct Operator {
     /// The key shares of the operator's second node, if there is one. After `phalanx edit`, an operator runs a new node beside the old
     /// node.
     pub second_shares: Option<SharesTag>,
-    /// The hash of the lock that the node runs.
+    /// The hash of the lock that this operator's node runs. `None` until that node has reported its lock.
     pub lock: Option<Root>,
     /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
     pub next_lock: Option<Root>,

@@ -56,7 +56,8 @@ impl Comparison {
         // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
         let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
-            // The nodes switch to a lock with more validators one after the other, which takes several epochs.
+            // The two locks may differ only in added validators. The nodes take turns to restart with such a lock, which takes several
+            // epochs.
             crate::switch::max_switch_epochs(nodes).saturating_mul(slots_per_epoch)
         } else {
             RESTART_SLOTS
@@ -74,7 +75,8 @@ pub enum RestoredShares {
     /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
     /// for its shares.
     ///
-    /// An epoch without attestations on the chain counts towards passing the doppelganger check only in this state.
+    /// Only in this state does the doppelganger check count epochs without attestations. In any other state, the silence could mean that
+    /// nodes with newer shares are merely down.
     Confirmed,
     /// The shares are not confirmed. The listed operators may know of newer shares.
     ///
@@ -137,11 +139,11 @@ pub(super) struct Holder {
 /// The evidence that is still missing from an operator, before the former key shares may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
-    /// Evidence is missing that the operator's node runs the present lock.
+    /// The operator's node has not shown that it runs the present lock.
     Lock,
-    /// Evidence is missing that the operator has a backup.
+    /// The operator has not reported a backup.
     Backup,
-    /// Evidence is missing that the operator's node signs.
+    /// The operator's node has not shown that it can sign.
     Signatures,
 }
 
@@ -177,8 +179,9 @@ impl Retention {
     /// Decides whether to delete former key shares that could sign until `last_epoch`. `holders` has every operator of the present lock,
     /// including this node's operator.
     ///
-    /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup. Up to f reports
-    /// may be false. So after only a threshold of reports, fewer than a threshold of new shares might really exist.
+    /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
+    ///
+    /// It would not be enough to wait for a threshold of operators. Up to f of them may lie, which would leave too few new shares to sign.
     pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {

@@ -21,9 +21,11 @@ pub enum SharesState {
     /// The shares have no known last epoch.
     #[default]
     Current,
-    /// The node's ceremony has made the ledger refuse everything after this epoch. No operator is known to have the new lock yet.
+    /// This node is in a ceremony, and its ledger has promised to sign nothing after this epoch. No operator is known to have finished the
+    /// ceremony yet.
     Promised(Epoch),
-    /// Other operators have finished the node's ceremony, but this node lacks the new lock.
+    /// This node is still in a ceremony that other operators have finished. It lacks the resulting lock, and its present shares expire
+    /// after this epoch.
     LacksLock(Epoch),
     /// The ledger refuses everything after this epoch, although this node is in no ceremony. Either `phalanx edit` has set that limit, or
     /// the ledger comes from a backup that was made during a ceremony.
@@ -42,18 +44,19 @@ pub enum SharesState {
 /// What the operator has to do about the state of the node's key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// The operator has to settle an unfinished ceremony. If another operator has the new lock, the operator copies that lock. Otherwise
-    /// all operators abandon the change.
+    /// Settle an unfinished ceremony. Copy the new lock from any operator who has it. If nobody has it, all operators abandon the change.
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
-    /// If `phalanx edit` has made a new lock, the operator starts a second node with that lock. If no new lock exists, the operator removes
-    /// the last epoch from the ledger, so that the old shares do not expire.
+    /// Resolve an expiry of the key shares that no running ceremony explains. There are two cases:
+    ///
+    /// - If `phalanx edit` has made a new lock, start a second node with that lock.
+    /// - If no new lock exists, cancel the expiry in the ledger, so that the present shares keep signing.
     RunNewNode,
     /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// The operator asks the other operators whether this node or its peers have the newer key shares. Whoever has the older shares stops
-    /// its node and restores a backup.
+    /// Find out with the other operators who has the newer key shares. Each operator with the older shares must stop their node and restore
+    /// a backup.
     AskPeers,
 }
 

@@ -16,8 +16,8 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// When the next step is due even if no input changes.
     pub wake: Option<Time>,
-    /// Whether the restored key shares may have been replaced. While this is true, an epoch without attestations does not count towards
-    /// passing the doppelganger check.
+    /// Whether newer key shares may have replaced the restored ones. The nodes with these newer shares could be down, so a lack of
+    /// attestations proves nothing. The doppelganger check therefore counts no silent epochs while this is true.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -34,12 +34,12 @@ pub enum Action {
     /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     PassContradiction(bool),
-    /// Tell the engine that these peers may know of newer key shares than the restored ones. Attestations of these peers are then no
-    /// evidence that the restored shares are valid. This action is sent when the set changes, and is not retried.
+    /// Tell the engine which peers may know of newer key shares. A restored node normally takes its peers' attestations as evidence that
+    /// its shares are valid, but must not count these peers. This action is sent when the set changes, and is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
-    /// Ask the peers whether they can sign. This action is sent once for each turn to restart, and is not retried.
+    /// Before a planned restart, ask the peers whether they can sign. This action is sent once for each attempt, and is not retried.
     AskPeers,
     /// Stop, and start again with the same lock.
     Restart,
@@ -79,7 +79,7 @@ pub struct Findings {
     pub shares: SharesState,
     /// The lock of each other operator.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
-    /// The peers whose lock differs although no switch explains that.
+    /// The peers that have run a different lock than this node for longer than a normal change of locks takes.
     pub other_locks: BTreeSet<PeerIndex>,
     /// Whether the restored key shares are still valid. `None` unless this process has started from a restored backup.
     pub restored: Option<RestoredShares>,
@@ -100,7 +100,7 @@ pub struct Findings {
 pub enum Waiting {
     /// New key shares begin after this epoch.
     Handover(Epoch),
-    /// The node restarts in this slot, to switch to a lock that adds validators.
+    /// The nodes take turns to restart with a lock that adds validators. This node's turn is in this slot.
     Turn(Slot),
     /// The node restarts in this slot, to enter or leave its sandbox.
     Restart(Slot),

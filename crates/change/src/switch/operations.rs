@@ -30,7 +30,8 @@ pub enum Operation {
     /// Before the switch, the node signs each pending exit again with its new key shares. Such a copy is kept if `are_carried` is true and
     /// the original exit is still pending. All other copies are deleted.
     SelectExits {
-        /// Whether any pending exit may survive. This is false if the new lock has a lower threshold.
+        /// Whether pending exits are carried over to the new key shares. They are not if the new lock has a lower threshold, because fewer
+        /// operators could then complete them.
         are_carried: bool,
     },
     /// Note that the switch has to be finished before the node runs.
@@ -39,9 +40,10 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Write the file of *ends*. An end is a proof that a lock was replaced. The file lists the old lock, which becomes a former lock.
+    /// Update the file that lists the node's locks, with the proofs of their replacement (*ends*). From now on, the file lists the lock
+    /// that is being replaced as a former lock.
     StoreEnds {
-        /// If true, the node first adds its own signed report that the old lock was replaced.
+        /// Whether the node signs its own report of this replacement, and includes that report in the file.
         reports: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
@@ -56,11 +58,11 @@ pub enum Operation {
     NoteBegin(Epoch),
     /// Write the marker which says that no process has used the new shares yet. The field is the last epoch of the old shares.
     NoteUnused(Epoch),
-    /// Put the next lock's signing history file in place. When the node next starts, it imports that file into a new or the existing
-    /// ledger.
+    /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
+    /// ledger if necessary.
     DeclareHistory,
-    /// Update the remaining files for the next lock: renumber the peers' watermarks, move the new peer addresses into place, and delete the
-    /// suggestions.
+    /// Carry the node's notes about its peers over to the next lock. The peers' watermarks are stored under the peers' new positions, and
+    /// the new peer addresses are moved into place. The old lock's suggestions are deleted.
     CarryNotes,
     /// Put the next lock in the place of the present one.
     ReplaceLock,
@@ -73,17 +75,16 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // The next lock only adds validators, so it keeps the present key shares. But another change has replaced these shares meanwhile,
-        // and the ledger has stored their last epoch. Such a ledger refuses to open with any other lock than the present one. So the next
-        // lock is archived unused.
+        // If the next lock only adds validators, it keeps the present key shares. Another change may have replaced these shares meanwhile.
+        // The ledger has then stored their expiry, and opens only with the present lock. In that case, the next lock is archived unused.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // `SelectExits` keeps a new exit only if the old shares' exit still exists. A later step deletes the old exits, so a repeated
-            // selection would delete all new exits too. Therefore only the first attempt selects exits.
+            // Only the first attempt may select exits. The selection keeps a re-signed exit only while its original exists, and
+            // `ReplaceSignatures` deletes the originals. A second selection would therefore delete every exit.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
@@ -96,12 +97,14 @@ impl Plan {
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {
+            // The key shares change, so their ledger and signatures are retired. `NoteBegin` records when the new shares take over.
             operations.extend([ArchiveLedger, ReplaceSignatures, NoteBegin(last)]);
             // Recovered shares are not marked as unused, because another machine may have signed with them.
             if !self.is_recovered {
                 operations.push(NoteUnused(last));
             }
         }
+        // `CarryNotes` adapts the stored data about peers to the next lock.
         operations.extend([DeclareHistory, CarryNotes, ReplaceLock, RemoveNext]);
         operations
     }

@@ -1,6 +1,6 @@
-//! The gate: all rules that decide whether this node signs. A signature is checked three times.
+//! The gate: all rules that decide whether this node signs. An attestation or a block passes the gate at three points.
 //!
-//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked to permit a decided attestation or block. No other code asks it.
+//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked to permit the decided value. No other code requests permits.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
@@ -54,24 +54,25 @@ impl Engine {
     }
 
     /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
+    ///
+    /// Setting `has_withheld` makes the engine retry the waiting requests once the node may sign again.
     fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);
         }
-        // `has_withheld` triggers a retry when the node may sign again. A request that waits for its source does not set the flag, because
-        // that request is retried when the beacon nodes report checkpoints.
-        if let Some(reason) = self.check_source(duty, out) {
+        if let Some(reason) = self.reason_to_doubt_source(duty, out) {
+            // `has_withheld` is not set here, because this request has its own retry: the beacon nodes' next report of checkpoints.
             return RequestVerdict::Wait(reason);
         }
-        if let Err(reason) = self.rollback.allows(items) {
+        if let Err(reason) = self.rollback.check_signing(items) {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);
         }
         let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
         if doppelganger_check.is_restored {
-            // A restored node's doppelganger check usually ends when the peers sign this very duty. The node can then still sign the duty
-            // in time, so the request waits. The reported reason is the same as for the rollback check.
+            // A restored node's doppelganger check usually ends when the peers sign this very duty. The node can then still sign in time,
+            // so the request waits. `LedgerUnwitnessed` tells the operator that the node does not trust its ledger yet.
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
@@ -103,27 +104,29 @@ impl Engine {
         }
     }
 
-    /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source, or have not confirmed it.
-    /// In the second case, the beacon nodes are asked for their checkpoints.
+    /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
+    /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
     /// The check applies only if the threshold is above the quorum. A quorum is enough to decide, so this node may never have checked the
     /// decided source. The additional signers that the threshold demands protect against a wrong source only if each checks the source
     /// itself.
-    fn check_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
+    fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
         let local = &self.beacon.local;
         if self.config.threshold <= qbft::quorum(self.config.peers) {
             return None;
         }
-        if let Some(confirmed) = local.confirmed(epoch, self.now) {
-            self.beacon.disputes_source = confirmed.source != source;
-        } else if !local.has_no_opinion(epoch, self.now) {
-            // The beacon nodes have an opinion on the checkpoints, but have not confirmed them.
-            self.survey(duty.slot.min(self.slot_at(self.now)), out);
-            return Some(Reason::CheckpointsUnconfirmed);
+        match local.confirmed(epoch, self.now) {
+            Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
+            // No beacon node answers, and the settings require no answer. So the previous verdict on the source stays in force.
+            None if local.has_no_opinion(epoch, self.now) => {}
+            // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
+            None => {
+                self.survey(duty.slot.min(self.slot_at(self.now)), out);
+                return Some(Reason::CheckpointsUnconfirmed);
+            }
         }
-        // If the beacon nodes have no opinion at present, their last verdict on the source stays in force.
         if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
@@ -138,7 +141,12 @@ impl Engine {
 
     /// Handles the ledger's response to a request for a permit, which may be a refusal. Then answers the validator client's waiting
     /// requests.
-    pub(super) fn permitted(&mut self, duty: Duty, response: Result<Permit, Refusal>, out: &mut Vec<Output>) {
+    pub(super) fn handle_permit_response(
+        &mut self,
+        duty: Duty,
+        response: Result<Permit, Refusal>,
+        out: &mut Vec<Output>,
+    ) {
         if !matches!(self.permit(duty), Some(PermitStatus::Asked)) {
             return;
         }
@@ -155,8 +163,9 @@ impl Engine {
         if response.is_ok() {
             self.note_time(duty, |times| &mut times.permitted);
         }
-        // Another process of this node may have signed for some of the validators. Their part of the permit is revoked at once.
-        let conflicting_keys = response.as_ref().map(|permit| self.outdated(permit)).unwrap_or_default();
+        // Another process of this node may have signed a conflicting message for some validators. The permit is revoked for these.
+        let conflicting_keys =
+            response.as_ref().map(|permit| self.keys_in_conflict(permit)).unwrap_or_default();
         let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
         status.revoke(&conflicting_keys);
         self.duties.state(duty).phase = Phase::Decided(status);
@@ -187,32 +196,32 @@ impl Engine {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes a permit if its message may conflict with what another process of this node has signed. Only the validators in `keys` are
-    /// checked. All other permits stay valid.
-    pub(super) fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
+    /// Revokes the permission to sign each message that may conflict with a signature of another process of this node. Only the validators
+    /// in `keys` are checked. A permit stays valid for its other validators.
+    pub(super) fn revoke_conflicting_permits(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {
             let Some(decision) = state.decision() else { continue };
-            let mut outdated = BTreeSet::new();
+            let mut conflicting_keys = BTreeSet::new();
             for (key, what) in permit::signables(decision) {
                 if keys.contains(&key) && self.rollback.conflicts_with_other_process(&key, what) {
-                    outdated.insert(key);
+                    conflicting_keys.insert(key);
                 }
             }
-            if !outdated.is_empty() {
-                to_revoke.push((*duty, outdated));
+            if !conflicting_keys.is_empty() {
+                to_revoke.push((*duty, conflicting_keys));
             }
         }
-        for (duty, outdated_keys) in to_revoke {
-            self.duties.revoke(duty, &outdated_keys);
+        for (duty, conflicting_keys) in to_revoke {
+            self.duties.revoke(duty, &conflicting_keys);
         }
     }
 
     /// Returns the validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
     /// before it learned of that process.
-    fn outdated(&self, permit: &Permit) -> BTreeSet<GroupKey> {
-        let is_outdated = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
-        permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
+    fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
+        let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
+        permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()
     }
 
     /// Whether a verified partial signature may still be sent. During the verification, the node may have halted, or learned that another

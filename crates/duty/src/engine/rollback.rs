@@ -105,7 +105,7 @@ impl Engine {
         let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
         self.rollback.note_reply_time(from, at);
         self.clocks.set_clock(from, at.0.saturating_sub(self.now.0));
-        self.rollback.note_listening(from, since, linked_since, self.clocks.agrees(from, &self.window));
+        self.rollback.note_peer_coverage(from, since, linked_since, self.clocks.agrees(from, &self.window));
         self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
@@ -136,7 +136,7 @@ impl Engine {
             return;
         }
         behind.iter().for_each(|one| self.rollback.note_foreign(one.key, one.seen.beyond(one.ledger)));
-        self.revoke_outdated(&behind.iter().map(|one| one.key).collect());
+        self.revoke_conflicting_permits(&behind.iter().map(|one| one.key).collect());
         let highest =
             |all: &mut dyn Iterator<Item = Watermark>| all.fold(Watermark::default(), Watermark::raised_to);
         out.push(Output::Notice(Notice::LedgerBehind {

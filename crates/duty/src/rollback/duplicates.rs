@@ -18,7 +18,7 @@ const MAX_PROCESSES: usize = 4;
 /// The running processes of all peers.
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
-    of: BTreeMap<PeerIndex, Vec<Process>>,
+    processes_by_peer: BTreeMap<PeerIndex, Vec<Process>>,
     /// A process that has been silent for this long, in nanoseconds, has ended.
     timeout_ns: i64,
 }
@@ -27,7 +27,7 @@ pub(crate) struct DuplicateDetector {
 struct Process {
     id: InstanceId,
     /// When the latest query of this process arrived.
-    last: Time,
+    last_query_at: Time,
     /// The span in which the peer's process has provably run.
     ///
     /// The local node puts a timestamp into each reply, and only a running process can repeat that timestamp in its next query. The span
@@ -37,46 +37,49 @@ struct Process {
 
 impl DuplicateDetector {
     pub(crate) fn new(timeout_ns: i64) -> DuplicateDetector {
-        DuplicateDetector { of: BTreeMap::new(), timeout_ns }
+        DuplicateDetector { processes_by_peer: BTreeMap::new(), timeout_ns }
     }
 
     /// Notes which process sent the query.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
-        let processes = self.of.entry(peer).or_default();
-        // This node cannot have sent a timestamp that lies in the future, so such an echo proves nothing.
+        let processes = self.processes_by_peer.entry(peer).or_default();
+        // A query echoes the timestamp of this node's last reply, which proves that the sender was running at that time. A timestamp in the
+        // future cannot come from this node, and is ignored.
         let echo = query.echo.filter(|echo| *echo <= now);
         if let Some(known) = processes.iter_mut().find(|known| known.id == query.instance) {
-            known.last = now;
+            known.last_query_at = now;
             if let Some(echo) = echo {
                 known.running_span = Some(extend_span(known.running_span, echo));
             }
             return;
         }
         if processes.len() >= MAX_PROCESSES
-            && let Some(longest_silent) = (0..processes.len()).min_by_key(|index| processes[*index].last)
+            && let Some(longest_silent) =
+                (0..processes.len()).min_by_key(|index| processes[*index].last_query_at)
         {
             processes.remove(longest_silent);
         }
         processes.push(Process {
             id: query.instance,
-            last: now,
+            last_query_at: now,
             running_span: echo.map(|echo| (echo, echo)),
         });
     }
 
     /// Returns the oldest other process of the peer that runs at the same time as the process `id`.
     pub(crate) fn other_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
-        let processes = self.of.get(&peer)?;
+        let processes = self.processes_by_peer.get(&peer)?;
         let this = processes.iter().find(|known| known.id == *id)?;
         let runs_concurrently =
             |other: &&Process| other.id != *id && self.is_running(other, now) && overlap(this, other);
+        // IDs sort by start time, so the lowest ID belongs to the oldest process.
         processes.iter().filter(runs_concurrently).map(|other| other.id).min()
     }
 
     /// Returns the peers that run twice, each with two of its processes, the older one first.
     pub(crate) fn found(&self, now: Time) -> BTreeMap<PeerIndex, (InstanceId, InstanceId)> {
         let mut found = BTreeMap::new();
-        for (&peer, processes) in &self.of {
+        for (&peer, processes) in &self.processes_by_peer {
             for process in processes.iter().filter(|process| self.is_running(process, now)) {
                 if let Some(other) = self.other_of(peer, &process.id, now)
                     && other < process.id
@@ -92,19 +95,19 @@ impl DuplicateDetector {
     /// Forgets processes that have ended.
     pub(crate) fn sweep(&mut self, now: Time) {
         let timeout_ns = self.timeout_ns;
-        for processes in self.of.values_mut() {
-            processes.retain(|known| is_recent(known.last, now, timeout_ns));
+        for processes in self.processes_by_peer.values_mut() {
+            processes.retain(|known| is_recent(known.last_query_at, now, timeout_ns));
         }
-        self.of.retain(|_, processes| !processes.is_empty());
+        self.processes_by_peer.retain(|_, processes| !processes.is_empty());
     }
 
     fn is_running(&self, known: &Process, now: Time) -> bool {
-        is_recent(known.last, now, self.timeout_ns)
+        is_recent(known.last_query_at, now, self.timeout_ns)
     }
 
     #[cfg(test)]
     fn peers(&self) -> Vec<PeerIndex> {
-        self.of.keys().copied().collect()
+        self.processes_by_peer.keys().copied().collect()
     }
 }
 
@@ -222,7 +225,7 @@ mod tests {
         for number in 0..100 {
             Node::new(number).speaks(&mut duplicates, i64::from(number));
         }
-        assert_eq!(duplicates.of[&PEER].len(), MAX_PROCESSES);
+        assert_eq!(duplicates.processes_by_peer[&PEER].len(), MAX_PROCESSES);
     }
 
     #[test]

@@ -6,13 +6,16 @@ use qbft::{PeerIndex, Time};
 
 use super::InstanceId;
 
+/// For how many slots a peer's report of a second process counts.
+pub(super) const REPORT_TIMEOUT_SLOTS: i64 = 2;
+
 /// Whether this node runs twice, according to its peers' reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DuplicateStatus {
     /// No peer reports that this node runs twice.
     #[default]
     Single,
-    /// Some peers report a second process, but at most f, so all of them may be Byzantine.
+    /// Between 1 and f peers report a second process. All of these peers may be lying.
     Unconfirmed,
     /// This node runs twice, and this process is the older of the two. This process continues to sign.
     Older,
@@ -45,7 +48,8 @@ impl OwnDuplicates {
         }
     }
 
-    /// Notes the other process of this node that a peer's reply reports. A reply without another process withdraws the peer's report.
+    /// Records a peer's reply. `other` is a second process of this node, if the peer sees one. If the peer sees none, its earlier report is
+    /// withdrawn.
     pub(crate) fn note_reply(&mut self, peer: PeerIndex, other: Option<InstanceId>, now: Time) {
         match other {
             Some(other) if other != self.me => {
@@ -65,11 +69,9 @@ impl OwnDuplicates {
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // The reports may vanish although the older process still runs, because a peer that restarts forgets that process. Such a peer
-            // needs up to a slot to report again. So this process stays silent for one slot after the latest report, even if the reports
-            // are withdrawn.
-            // The timeout of a report is two slots.
-            let slot_ns = timeout_ns / 2;
+            // A peer that restarts forgets the older process, and needs up to a slot to report it again. So even if the peers withdraw
+            // their reports, this process stays silent until one slot after the latest report.
+            let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));
         }

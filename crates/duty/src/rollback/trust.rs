@@ -1,23 +1,23 @@
 //! Decides whether this node's slashing ledger may be trusted, and what may be signed until then.
 //!
-//! The ledger is written before a partial signature leaves the node. So a peer can have seen a signature that the ledger lacks only if the
-//! ledger is an old copy. A starting node therefore asks each peer for the highest signatures that the peer has seen from it. The answer is
-//! the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. A floor is the limit at or below which the
-//! ledger refuses to sign.
+//! The ledger is written before a partial signature leaves the node. So if a peer has seen a signature that the ledger lacks, the ledger is
+//! an old copy. A starting node therefore asks each peer: "What are my highest signatures that you have seen?" The answer is the peer's
+//! *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or below a floor.
 //!
-//! A claim may be false. One peer alone can raise the floors of the target epoch and the block slot, but only up to what an earlier process
-//! of this node can have signed. Such a lie costs at most the duties of the epoch in which the node started. Any higher floor needs f + 1
-//! peers, of which one is honest.
+//! A claim may be false. So a single peer can raise the floors of the target epoch and the block slot only up to what an earlier process
+//! can have signed. Such a lie costs at most the duties of the epoch in which the node started. Raising a floor beyond that limit takes the
+//! claims of f + 1 peers, of which one is honest.
 //!
 //! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
 //! attestations until the chain finalizes that epoch.
 //!
-//! The peers may also have missed signatures. All such signatures are older than a known moment: the start of this process, or the time
-//! since which an honest peer has received all of this node's messages. [`FormerSignatures`] gives the highest epoch and slot that can have
-//! been signed by that moment. The node signs only later epochs and slots.
+//! A signature may be missing from both the ledger and the claims. Such a *lost* signature was made before this process started. If an
+//! honest peer has received all of this node's messages since an earlier time, the signature was made before that time too.
+//! [`FormerSignatures`] turns the earlier of these times into a highest epoch and slot. The node signs only later epochs and slots.
 
 mod clearance;
 mod floor_write;
+mod progress;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,24 +55,24 @@ pub(crate) struct Trust {
     /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
     /// again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// For each peer, the time since which it has been running and listening for this node's signatures. A peer is left out if its clock
+    /// For each peer, the time since which it has been running and recording this node's signatures. A peer is left out if its clock
     /// disagrees with the local clock.
-    listening_since: BTreeMap<PeerIndex, Time>,
+    recording_since: BTreeMap<PeerIndex, Time>,
     /// For each peer, the time since which it has received this node's messages without a gap. Peers with an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The peers' claims cover every signature that this node has made after this time. The value stays valid if a peer restarts or changes
-    /// its reply later.
+    /// Every signature that this node has made after this time is included in what the peers have reported. These reports are already
+    /// stored, so the value stays valid if a peer later restarts or changes its reply.
     covered_since: Option<Time>,
     /// The latest time at which another process of this node can have signed. A single peer cannot raise a floor above the epochs and slots
     /// that could be signed by this time.
     ///
-    /// The value is `None` until it is read from the local clock. The clock is read only once the peers' clocks agree with it. A slow clock
-    /// would give too early a time, and true claims would not be believed.
+    /// The value is `None` until the peers' clocks agree with the local clock. A slow clock would set the limit too low, so that a single
+    /// peer's true report could not raise the floor far enough.
     others_signed_until: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. Such a claim raises no floor, but it may be
-    /// true. The ledger would then lack an attestation, so the peers' claims are not enough to trust the ledger.
+    /// Whether some peer reports a higher source epoch than both the ledger and f + 1 peers do. The report may be a lie, so the node does
+    /// not store it. It may also reveal a lost attestation, so the node cannot trust the ledger on its peers' word.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -98,7 +98,7 @@ impl Trust {
             began,
             reason,
             claims: BTreeMap::new(),
-            listening_since: BTreeMap::new(),
+            recording_since: BTreeMap::new(),
             linked_since: BTreeMap::new(),
             covered_since: None,
             others_signed_until: None,
@@ -146,13 +146,13 @@ impl Trust {
 
     /// Stores since when the peer has been running and recording signatures. Pass `None` if the peer's clock disagrees with the local
     /// clock.
-    pub(crate) fn set_listening_since(&mut self, peer: PeerIndex, since: Option<Time>) {
+    pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
-                self.listening_since.insert(peer, since);
+                self.recording_since.insert(peer, since);
             }
             None => {
-                self.listening_since.remove(&peer);
+                self.recording_since.remove(&peer);
             }
         }
     }
@@ -172,23 +172,24 @@ impl Trust {
     /// Returns the time since which the peer claims to have seen everything that this node signed.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // The peer sees a signature only if the peer is recording and this node's messages arrive. So the later time counts.
-        let listening_since = *self.listening_since.get(peer)?;
+        let recording_since = *self.recording_since.get(peer)?;
         let Some(&linked_since) = self.linked_since.get(peer) else {
             // An older release does not report gaps in the messages, so only its recording time is available.
-            return Some(listening_since);
+            return Some(recording_since);
         };
-        Some(listening_since.max(linked_since))
+        Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node may have signed until now. Forgets the stored time of that process's last possible
-    /// signature, so that [`Trust::take_floors`] reads the time from the clock again.
+    /// Notes that another process of this node may have signed until now.
     pub(crate) fn note_other_process(&mut self) {
+        // The stored time is now too early. The next `take_floors` finds the field empty, and fills in the current time.
         self.others_signed_until = None;
     }
 
     /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts.
     ///
-    /// `limit` is the highest epoch and slot that this node can have signed. Returns true if the claim exceeds that limit.
+    /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
+    /// capped, which shows that it was false.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -197,10 +198,10 @@ impl Trust {
         limit: ChainTime,
         now: Time,
     ) -> bool {
-        if self.claims.contains_key(&peer) {
-            return false;
-        }
         let mut exceeds_limit = false;
+        if self.claims.contains_key(&peer) {
+            return exceeds_limit;
+        }
         let mut stored_claim = Watermarks::new();
         for (key, highest) in claimed {
             let possible = limit.cap_claim(highest);
@@ -257,38 +258,21 @@ impl Trust {
 
     /// Advances the rollback check. Returns the reason for trusting the ledger if this call has made the ledger trusted.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // `confirmed_at` also records when the clock is first confirmed, so it is called even while the ledger is trusted. A peer may
-        // dispute the ledger later. The limits on signing then count from that first confirmation, and not from the dispute.
+        // This call records the time at which the clock is first confirmed, so it is made even while the ledger is trusted. If the trust
+        // is revoked later, the limits on signing count from that time.
         let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
         if self.is_trusted() {
             return None;
         }
-        // The peers' claims cover all signatures since this time. An earlier value stays valid.
-        self.covered_since = earliest(self.covered_since, self.peers_vouch_since(now, window));
+        self.covered_since = earliest(self.covered_since, self.claims_complete_since(now, window));
         let Some(lost_until) = self.latest_time_of_lost_signature(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
         };
-        // Nothing can have been signed before genesis.
-        if lost_until >= window.slot_start(Slot(0)) {
-            let lost_bound = former_signatures(lost_until, window);
-            let current_slot = window.slot_at(now);
-            // The ledger is not trusted until two epochs have passed since the last signature that it may have lost.
-            let must_wait = now < after(lost_until, 2 * window.epoch_ns());
-            // Attestations are accepted for an epoch, so a target in the previous epoch still matters.
-            let is_target_recent = lost_bound.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
-            if must_wait || is_target_recent {
-                // The floor depends on the clock, so nothing is stored or signed until the time is confirmed.
-                if clock_confirmed_at.is_none() {
-                    self.lost_bound = None;
-                    return None;
-                }
-                self.lost_bound = Some(lost_bound);
-                self.raise_common_floor(lost_bound.floor_in(current_slot), now);
-            }
-            if must_wait {
-                return None;
-            }
+        let is_wait_over =
+            self.wait_out_lost_signatures(lost_until, clock_confirmed_at.is_some(), now, window);
+        if !is_wait_over {
+            return None;
         }
         let have_peers_vouched = self.covered_since.is_some();
         let reason = if have_peers_vouched {
@@ -300,6 +284,37 @@ impl Trust {
         self.reason.clone()
     }
 
+    /// Limits signing for two epochs after `lost_until`, and returns whether that wait is over. The ledger may have lost signatures that
+    /// were made up to `lost_until`.
+    fn wait_out_lost_signatures(
+        &mut self,
+        lost_until: Time,
+        is_clock_confirmed: bool,
+        now: Time,
+        window: &Window,
+    ) -> bool {
+        // Nothing can have been signed before genesis.
+        if lost_until < window.slot_start(Slot(0)) {
+            return true;
+        }
+        let highest_lost = highest_signable_by(lost_until, window);
+        let current_slot = window.slot_at(now);
+        let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
+        // Attestations are accepted for an epoch. So even after the wait, a lost target in the previous epoch needs a floor in the ledger.
+        let is_target_recent = highest_lost.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
+        if is_wait_over && !is_target_recent {
+            return true;
+        }
+        // The floor depends on the clock, so nothing is stored or signed until the clock is confirmed.
+        if !is_clock_confirmed {
+            self.lost_bound = None;
+            return false;
+        }
+        self.lost_bound = Some(highest_lost);
+        self.raise_common_floor(highest_lost.floor_in(current_slot), now);
+        is_wait_over
+    }
+
     /// Returns the latest time at which this node can have made a signature that is neither in the ledger nor in the peers' claims. Returns
     /// `None` while no such time is known.
     fn latest_time_of_lost_signature(
@@ -308,13 +323,10 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        // The peers' claims have every signature that was made after `covered_since`. But disputed claims prove nothing.
+        // First limit: the claims include every signature since `covered_since`. This limit does not hold if a claim is disputed.
         let limit_from_claims = if self.is_disputed { None } else { self.covered_since };
-        // Even disputed claims show that the peers could report a former process that still runs.
-        let have_peers_vouched = self.covered_since.is_some();
-        // Once the former process has ended, all signatures come from this process, and so are in the ledger.
-        let limit_from_start =
-            clock_confirmed_at.and_then(|at| self.previous_process_end(have_peers_vouched, at, now, window));
+        // Second limit: once the former process has ended, every signature comes from this process, and so is in the ledger.
+        let limit_from_start = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
         earliest(limit_from_claims, limit_from_start)
     }
 
@@ -327,96 +339,67 @@ impl Trust {
         }
     }
 
-    /// Returns the progress of the rollback check for the operator, or `None` once the ledger is trusted.
-    pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
-        if self.is_trusted() {
-            return None;
-        }
-        let spec = window.spec();
-        let epoch_ns = window.epoch_ns();
-        // A peer's report is useful only if the peer was already watching this node one epoch before the check began.
-        let has_seen_enough = |peer: &&PeerIndex| {
-            self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.began)
-        };
-        let mut former_process_end = self.began;
-        let mut signing_from = self.began;
-        // The check can withhold attestations until two epochs after the former process has ended.
-        let mut withholding_ns = 2 * epoch_ns;
-        if self.size.faults == 0 {
-            // The cluster is too small to rely on its peers' reports. So the former process is assumed to sign for one more epoch. This
-            // process waits for that epoch and one further epoch before it signs.
-            former_process_end = after(self.began, epoch_ns);
-            signing_from = after(self.began, 2 * epoch_ns);
-            withholding_ns += epoch_ns;
-        }
-        let lost_bound = self.lost_bound.unwrap_or_else(|| former_signatures(former_process_end, window));
-        let first_slot = window.slot_at(signing_from);
-        let last_withholding_instant = after(self.began, withholding_ns - 1);
-        let last_withholding_epoch = spec.epoch_of(window.slot_at(last_withholding_instant));
-        Some(StartCheck {
-            answered: self.claims.keys().filter(has_seen_enough).count(),
-            needed: self.size.faults + 1,
-            is_time_confirmed: clocks.has_been_confirmed(),
-            blocks_from: Slot(lost_bound.last_slot().0.saturating_add(1)).max(first_slot),
-            votes_from: Epoch(lost_bound.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
-            all_from: Epoch(last_withholding_epoch.0.saturating_add(1)),
-        })
-    }
-
-    /// Returns the time since which the peers' replies cover everything that this node signed. Returns `None` while too few peers have
+    /// Returns a time since which every signature of this node is included in the peers' claims. Returns `None` while too few peers have
     /// replied, or during the short grace period for the remaining peers.
-    fn peers_vouch_since(&self, now: Time, window: &Window) -> Option<Time> {
+    fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
             return None;
         }
-        let mut vouched_times: Vec<Time> =
-            self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
-        vouched_times.sort_unstable();
-        // First bound: f + 1 peers claim to have seen every signature since this time, and one of these peers is honest.
-        let honest_peer_since = *vouched_times.get(self.size.faults)?;
-        let recording_times: Vec<Time> =
-            self.claims.keys().filter_map(|peer| self.listening_since.get(peer)).copied().collect();
-        let are_all_recording = recording_times.len() == self.size.others;
-        if !are_all_recording {
-            return Some(honest_peer_since);
-        }
-        // Second bound: the time since which every peer has been recording. A signature that reached any peer since then is in that peer's
-        // claim, even if single connections had gaps.
-        let all_recording_since = recording_times.into_iter().max();
-        // Each bound holds by itself, so the earlier one counts.
-        earliest(Some(honest_peer_since), all_recording_since)
+        let honest_peer_since = self.honest_peer_saw_all_since()?;
+        earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns the time by which all former processes of this node had ended, or `None` while that is not known. `confirmed_at` is the time
-    /// at which the local clock was first confirmed.
+    /// Returns the time since which f + 1 peers say that they have seen every signature of this node. One of these peers is honest.
+    fn honest_peer_saw_all_since(&self) -> Option<Time> {
+        let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
+        times.sort_unstable();
+        // The f earliest times may be lies, so they are skipped.
+        times.get(self.size.faults).copied()
+    }
+
+    /// Returns the time since which every peer has been recording signatures, or `None` unless every peer has reported such a time.
     ///
-    /// Normally the result is the time at which the check began. A former process may run longer, but this node then counts as one of the f
-    /// faulty nodes that the cluster tolerates.
-    ///
-    /// A cluster with f = 0 tolerates no such node. So unless the peers could report a former process (`can_peers_tell`), that process is
-    /// assumed to run for one more epoch. In that case the result is `None` for the first two epochs of the check.
-    fn previous_process_end(
-        &self,
-        can_peers_tell: bool,
-        confirmed_at: Time,
-        now: Time,
-        window: &Window,
-    ) -> Option<Time> {
-        let epoch_ns = window.epoch_ns();
-        let slot_ns = window.slot_ns();
-        let assumes_overlap = self.size.faults == 0 && !can_peers_tell;
-        if assumes_overlap && now < after(self.began, 2 * epoch_ns) {
+    /// A later signature that reached any honest peer is in that peer's claim, even if some connections had gaps.
+    fn all_peers_recording_since(&self) -> Option<Time> {
+        let times: Vec<Time> =
+            self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
+        if times.len() != self.size.others {
             return None;
         }
-        let ended = if assumes_overlap { after(self.began, epoch_ns) } else { self.began };
-        // Two epochs after `ended`, the former process's duties are over. The correction for a slow clock below is then no longer needed.
-        if now >= after(ended, 2 * epoch_ns) {
-            return Some(ended);
+        times.into_iter().max()
+    }
+
+    /// Returns the time by which all former processes of this node had ended, or `None` while the node still has to wait for that.
+    fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
+        let assumed_end = self.assumed_process_end(now, window)?;
+        let are_its_duties_over = now >= after(assumed_end, 2 * window.epoch_ns());
+        if are_its_duties_over {
+            return Some(assumed_end);
         }
-        // The start time came from a clock that was not confirmed yet, and may have been slow. So the former process is assumed to
-        // have run at least until one slot before the clock was confirmed.
-        Some(ended.max(after(confirmed_at, -slot_ns)))
+        // `assumed_end` was measured before the clock was confirmed, so it is too early if the clock was slow. To be safe, the former
+        // process counts as running until at least one slot before the confirmation.
+        let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
+        Some(assumed_end.max(slot_before_confirmation))
+    }
+
+    /// Returns when a former process of this node is assumed to have ended. Normally that is the time at which the check began.
+    ///
+    /// The assumption is safe if the cluster tolerates a faulty node, because a node that runs twice counts as one. It is also safe if
+    /// enough peers have replied, because they would report a second process.
+    ///
+    /// In all other cases, the former process is assumed to run for one more epoch. The result is `None` during that epoch and the next,
+    /// so that this process signs nothing in them.
+    fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
+        let tolerates_faulty_node = self.size.faults > 0;
+        let have_enough_peers_replied = self.covered_since.is_some();
+        if tolerates_faulty_node || have_enough_peers_replied {
+            return Some(self.began);
+        }
+        if now < after(self.began, 2 * window.epoch_ns()) {
+            return None;
+        }
+        Some(after(self.began, window.epoch_ns()))
     }
 
     /// Returns until when the node waits for the replies of all peers, before it settles for f + 1 replies.
@@ -426,29 +409,27 @@ impl Trust {
         after(self.began, grace_ns)
     }
 
-    /// Begins the write that raises the ledger's floors, if such a write is due. Returns each validator's new floor. The caller writes the
-    /// floors, and passes the outcome to [`Trust::finish_raising`].
+    /// Returns each validator's new floor, if a write to the ledger is due, and marks that write as under way. The caller must write the
+    /// floors, and pass the outcome to [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock.
+    /// Call this only while the peers' clocks agree with the local clock. Even if no write is due, the first call stores `now` as the
+    /// latest time at which another process can have signed.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // The caller has checked the clock, so `now` is reliable. The first call stores `now` as the latest time at which another process
-        // can have signed.
         let others_signed_until = *self.others_signed_until.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
             return None;
         }
         self.floor_write = FloorWrite::UnderWay;
-        let common = self.common_floor;
-        let former = former_signatures(others_signed_until, window);
+        let single_peer_limit = highest_signable_by(others_signed_until, window);
         let mut floors = Vec::new();
         for key in validators {
-            let floor = self.claimed_floor(&key, former).raised_to(common);
+            let floor = self.claimed_floor(&key, single_peer_limit).raised_to(self.common_floor);
             if floor != Watermark::default() {
                 floors.push((key, floor));
             }
@@ -456,9 +437,9 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether a peer claims an unconfirmed source epoch for the validator. A source is confirmed if the ledger has it, or if enough peers
-    /// (f + 1) claim it.
-    fn disputes_source(&self, validator: &Behind) -> bool {
+    /// Whether some peer claims an unconfirmed source epoch for the validator. The ledger confirms every source up to its own highest. So
+    /// do f + 1 peers, up to the highest source that they all claim.
+    fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
         let mut claimed_votes = self.claims.values().filter_map(|claim| claim.get(&validator.key)?.vote);
@@ -517,36 +498,35 @@ impl Trust {
             self.floor_write = FloorWrite::Due(now.plus_ms(RETRY_MS));
             return Found::default();
         };
-        self.floor_write = if self.floor_write == FloorWrite::UnderWayAgain {
-            // The floors have risen again during this write, so the next write is due at once.
-            FloorWrite::Due(now)
-        } else {
-            FloorWrite::Done
-        };
-        if possibly_behind.iter().any(|validator| self.disputes_source(validator)) {
-            self.is_disputed = true;
-            // A dispute revokes the trust only in the first two epochs after the start. Later, a former process's signatures no longer
-            // concern current duties.
-            if now < after(self.began, 2 * window.epoch_ns()) {
-                // Without a reason for trust, the ledger counts as untrusted.
-                self.reason = None;
-            }
+        let needs_second_write = self.floor_write == FloorWrite::UnderWayAndDue;
+        self.floor_write = if needs_second_write { FloorWrite::Due(now) } else { FloorWrite::Done };
+        if possibly_behind.iter().any(|validator| self.has_unconfirmed_source(validator)) {
+            self.note_dispute(now, window);
         }
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Selects the validators for which a peer claims a signature that the ledger certainly lacked. Also finds the peers that claim so.
-    fn find_lost_signatures(&self, mut validators: Vec<Behind>) -> Found {
-        validators.retain(|validator| {
-            validator.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, validator))
-        });
+    /// Notes that a peer claims a higher source epoch than the ledger has, and that too few peers confirm the claim.
+    ///
+    /// The claim may be true, so the ledger is no longer trusted. Two epochs after the start, however, the trust stays. A former process's
+    /// signatures no longer concern current duties by then.
+    fn note_dispute(&mut self, now: Time, window: &Window) {
+        self.is_disputed = true;
+        if now < after(self.began, 2 * window.epoch_ns()) {
+            self.reason = None;
+        }
+    }
+
+    /// Returns the validators for which the ledger certainly lacked a signature, and the peers that have reported these signatures.
+    fn find_lost_signatures(&self, mut gaps: Vec<Behind>) -> Found {
+        gaps.retain(|gap| gap.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, gap)));
         let mut claimants = Vec::new();
         for (peer, claim) in &self.claims {
-            if validators.iter().any(|validator| exceeds_ledger(claim, validator)) {
+            if gaps.iter().any(|gap| exceeds_ledger(claim, gap)) {
                 claimants.push(*peer);
             }
         }
-        Found { behind: validators, claimants }
+        Found { behind: gaps, claimants }
     }
 
     /// Returns the next time at which the check must run even if no input arrives.
@@ -573,13 +553,13 @@ fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     highest_of_both != in_ledger
 }
 
-/// Returns the highest epoch and slot that can have been signed up to the local time `until`.
-fn former_signatures(until: Time, window: &Window) -> FormerSignatures {
+/// Returns the highest epoch and slot that any process of this node can have signed up to the local time `until`.
+fn highest_signable_by(until: Time, window: &Window) -> FormerSignatures {
     // The local clock may be behind the peers' clocks by the tolerance.
     let own_lag_ns = clocks::tolerance_ns(window);
-    // The former process's clock may have been ahead. A twelfth of a slot, one second on mainnet, allows for that.
-    let former_lead_ns = window.slot_ns() / 12;
-    let latest_slot = window.slot_at(after(until, own_lag_ns + former_lead_ns));
+    // The signing process's clock may have been ahead. A twelfth of a slot, one second on mainnet, allows for that.
+    let signer_lead_ns = window.slot_ns() / 12;
+    let latest_slot = window.slot_at(after(until, own_lag_ns + signer_lead_ns));
     FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))
 }
 

@@ -14,9 +14,10 @@ use serde_json::value::RawValue;
 
 use crate::Error;
 
-/// The keymanager API's response to the deletion of keys. A plain interchange file has no `slashing_protection` field.
+/// The two fields that tell a response of the keymanager API from a plain interchange file.
 #[derive(Deserialize)]
 struct Answer<'a> {
+    /// Only a response of the keymanager API has this field.
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
     /// Only a plain interchange file has this field.

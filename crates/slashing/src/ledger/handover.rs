@@ -38,8 +38,7 @@ impl<S: Store> Ledger<S> {
             if latest_signed > handover.last_epoch {
                 return Ok(Err(latest_signed));
             }
-            // `expire` only stores the last epoch. The ledger still permits messages up to that epoch.
-            self.expire(handover)?;
+            self.store_handover(handover)?;
         }
         Ok(Ok(()))
     }
@@ -54,14 +53,20 @@ impl<S: Store> Ledger<S> {
         self.require_open()?;
         check_in_range(handover.last_epoch.0)?;
         if self.handover.is_none_or(|promised| promised.last_epoch > handover.last_epoch) {
-            self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
-            self.handover = Some(handover);
+            self.store_handover(handover)?;
         }
         Ok(())
     }
 
-    /// Removes the ledger's last epoch, if there is one, so that the key shares do not expire. Call this only if no new key shares will
-    /// take over.
+    /// Durably stores the handover, in place of any earlier one.
+    fn store_handover(&mut self, handover: Handover) -> Result<(), Error> {
+        self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
+        self.handover = Some(handover);
+        Ok(())
+    }
+
+    /// Cancels the expiry of the key shares, if one is stored, so that the ledger permits later epochs again. Call this only if no new key
+    /// shares will take over.
     ///
     /// # Errors
     /// The store fails, or has failed before.

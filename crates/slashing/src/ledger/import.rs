@@ -16,8 +16,8 @@ use crate::{
 pub enum Strategy {
     /// Keeps only the watermark, so everything up to the highest source, target and slot is refused.
     Minimal,
-    /// Keeps up to [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] blocks with their signing roots, choosing the newest. Everything
-    /// at or below the other records is refused. The ledger can then permit an exact repeat of a recent message, which is not slashable.
+    /// Keeps the newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] blocks with their signing roots. So the ledger can permit
+    /// an exact repeat of these messages, which is not slashable. Older records are dropped, and everything at or below them is refused.
     Complete,
 }
 
@@ -155,14 +155,13 @@ impl Merge {
         let own_records: Vec<Record> = self.history.records().collect();
         let mut to_forbid = Vec::new();
         for own in own_records {
-            let mut only_own = History::default();
-            only_own.record(own);
-            if conflicting_imports.iter().any(|imported| only_own.conflict(imported).is_some()) {
+            if conflicts_with_any(own, &conflicting_imports) {
                 to_forbid.push(own);
             }
         }
         for own in to_forbid {
-            // A copy without a signing root conflicts with the original record, so the ledger refuses to repeat the message.
+            // The ledger repeats a message only if no other record conflicts with it. So adding a copy without a signing root forbids the
+            // repeat.
             self.keep(Record { signing_root: None, ..own });
         }
     }
@@ -198,4 +197,12 @@ impl Merge {
             self.keep(Record { signing_root, ..*record });
         }
     }
+}
+
+/// Whether `record` is slashable together with one of the `others`.
+fn conflicts_with_any(record: Record, others: &[&Record]) -> bool {
+    // The slashing conditions are implemented by `History`, so the record is put into a history of its own.
+    let mut history = History::default();
+    history.record(record);
+    others.iter().any(|other| history.conflict(other).is_some())
 }

@@ -22,7 +22,7 @@ pub struct MemoryStore {
 pub enum Fault {
     /// Nothing is written (disk full, read-only).
     Write,
-    /// The batch is written but not synced, so a crash may lose it.
+    /// The write succeeds but the sync fails, so a crash may lose the batch.
     Sync,
 }
 

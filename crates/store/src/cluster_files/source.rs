@@ -9,7 +9,7 @@ use url::Url;
 use crate::Error;
 use crate::formats::Format;
 
-/// The maximum size of a cluster file on disk. A file with 65,536 validators and four nodes has less than 100 MiB.
+/// The maximum size of a cluster file on disk. The limit leaves ample room: 65,536 validators and four nodes need under 100 MiB.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 
 /// The maximum size of a downloaded cluster file, which is enough for 5,000 validators.

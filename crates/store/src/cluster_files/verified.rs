@@ -1,8 +1,8 @@
 //! A marker file, which records that this node has verified its cluster lock. Later starts then skip the verification, which takes seconds
 //! for thousands of validators.
 //!
-//! The marker is authenticated with the node's private key and is valid for one exact content of the file. Without a
-//! valid marker the lock is verified again.
+//! The marker is authenticated with the node's private key, and becomes invalid if any byte of the lock file changes. Without a valid
+//! marker, the lock is verified again.
 
 use std::fs::File;
 use std::io::Read;

@@ -15,7 +15,7 @@ use std::{fs, io};
 use super::{sync_directory, write_error};
 use crate::{Error, names};
 
-/// The only entry of a newly formatted disk, whose root therefore still counts as empty.
+/// A newly formatted disk has this entry in its root. The entry is ignored when checking whether a directory is empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Where the draft is written.
@@ -175,14 +175,16 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Restricts the directory's permissions to those of the draft. If another user owns the directory, the change fails and is ignored. The
-/// files are then protected only by their own permissions.
+/// Removes from the directory every permission that the draft lacks.
+///
+/// That is impossible if another user owns the directory. The error is then ignored, and only their own permissions protect the files.
 fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
     const PERMISSION_BITS: u32 = 0o777;
     let directory_mode = fs::metadata(directory)?.permissions().mode();
     let draft_mode = fs::metadata(draft)?.permissions().mode();
-    let denied_in_draft = PERMISSION_BITS & !draft_mode;
-    let private = directory_mode & !denied_in_draft;
+    let common_permissions = directory_mode & draft_mode & PERMISSION_BITS;
+    let other_bits = directory_mode & !PERMISSION_BITS;
+    let private = common_permissions | other_bits;
     let _ = fs::set_permissions(directory, fs::Permissions::from_mode(private));
     Ok(())
 }
@@ -191,7 +193,7 @@ fn sync(directory: &Path) -> io::Result<()> {
     fs::File::open(directory)?.sync_all()
 }
 
-/// Removes a file or a directory. An error is ignored here, because it also makes the caller's next step fail.
+/// Removes a file or a directory, ignoring errors. If the path remains, the caller's next step fails and reports the problem.
 fn remove(path: &Path) {
     let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
 }
@@ -227,7 +229,9 @@ impl Draft {
     }
 }
 
-/// Empties the draft of a killed run. The draft directory itself stays, because it shows that the files next to it are incomplete.
+/// Empties a draft directory that a killed process has left behind.
+///
+/// The directory itself stays. A successful run deletes it last, so its presence tells a later run that the files beside it are incomplete.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

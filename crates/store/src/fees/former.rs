@@ -47,10 +47,10 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the content of the file of former fee recipients for the new node of a changed cluster. `path` is the old node's file, and
-/// `in_effect` has the registrations that are in effect.
+/// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
+/// old node's file, and `in_effect` has the registrations that are in effect.
 ///
-/// Without that file, the new node would assume that these registrations have only just replaced the lock's. It would start a new grace
+/// Without this data, the successor would assume that these registrations have only just replaced the lock's. It would start a new grace
 /// period, and accept the lock's fee recipients for two more epochs.
 pub fn handed_over(
     path: &Path,

@@ -15,7 +15,8 @@ use signer::KeyTable;
 
 use crate::{DataDirectory, cluster_files, directory, fees, names};
 
-/// The maximum size of the file of preferences. It is enough for eight branches of the chain in every slot of three epochs.
+/// The maximum size of the file of preferences. Each branch of the chain can need its own preferences for a slot. The limit allows for
+/// eight branches in every slot of three epochs.
 const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -46,8 +47,8 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit that the proposer should ask for. If the operators chose the registered limit, this is that limit. If the registration
-    /// only has a default value, the network's scheduled limit replaces it, where there is one.
+    /// The gas limit that the validator should request for its blocks. It equals `registered` if the operators have set that limit
+    /// explicitly. If `registered` is only a default, the network's scheduled limit is used, where there is one.
     pub wanted: u64,
 }
 
@@ -90,11 +91,11 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered gas limit, and the limit that its proposer should ask for. A limit that the operators chose takes
-    /// precedence over the network's scheduled limit.
+    /// Returns a validator's registered gas limit, and the limit to request for its blocks. A limit that the operators have set explicitly
+    /// takes precedence over the network's scheduled limit.
     ///
-    /// `changed` is the gas limit of the validator's newer registration, if there is one. `scheduled` is the gas limit that the network has
-    /// scheduled, if any.
+    /// `changed` is the gas limit of a registration that has replaced the one in the cluster lock, if any. `scheduled` is the gas limit
+    /// that the network has scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // A registration does not show whether the operators chose its gas limit, so a default value counts as not chosen.
@@ -110,8 +111,8 @@ impl PreferenceStore {
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
     ) -> Vec<SignedProposerPreferences> {
-        let file = self.0.file.lock();
-        let mut known_preferences = self.preferred();
+        let locked_path = self.0.file.lock();
+        let mut known_preferences = self.0.preferred.lock();
         // The previous slot's preferences are kept, because its block may still be in progress.
         known_preferences.forget_before(Slot(now.0.saturating_sub(1)));
         let to_publish = complete
@@ -120,10 +121,10 @@ impl PreferenceStore {
             .collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
         let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
-        // The engine's task also locks the preferences, and must never wait for the disk. So only `file` stays locked during the write.
+        // The engine's task also locks the preferences, and must never wait for the disk. So only the path stays locked during the write.
         drop(known_preferences);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
-        if let Some(path) = file.as_ref()
+        if let Some(path) = locked_path.as_ref()
             && let Err(error) = directory::replace_file(path, &json, 0o644)
         {
             tracing::warn!(topic = "bcast", %error, "cannot store the published preferences: a restart would forget them");

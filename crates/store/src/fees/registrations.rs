@@ -35,7 +35,7 @@ pub struct Registrations {
 }
 
 impl Registrations {
-    /// Registrations that were verified before.
+    /// Wraps the registrations without verifying them. The caller must have verified them already.
     pub fn trusted(registrations: Vec<SignedValidatorRegistration>) -> Registrations {
         Registrations::of_verified(Arc::new(move || registrations.clone()))
     }
@@ -119,13 +119,15 @@ fn lister_of(lock: Arc<Lock>) -> ListRegistrations {
 }
 
 impl Membership {
-    /// Verifies the lock's builder registrations now, unless an earlier start has verified them. The result is not stored, so a later start
-    /// verifies them again.
+    /// Verifies the lock's builder registrations now. Does nothing if the lock is already marked as verified, or if the operator skips the
+    /// checks.
+    ///
+    /// This call does not mark the lock as verified.
     ///
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn verify_registrations(&self) -> Result<(), Error> {
-        // `self.marker` is the pending file that records a successful verification. It is `None` if no verification is needed.
+        // `self.marker` is `Some` only while the lock still has to be verified. It describes the file to write after the verification.
         let needs_verification = self.marker.is_some();
         if !needs_verification {
             return Ok(());
@@ -136,7 +138,7 @@ impl Membership {
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
     /// registration cancels `shutdown`, which shuts the node down.
     pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
-        // `self.marker` is the pending file that records a successful verification. It is `None` if no verification is needed.
+        // `self.marker` is `Some` only while the lock still has to be verified. It describes the file to write after the verification.
         if let Some(marker_to_write) = self.marker.clone() {
             return Registrations::verify(
                 Arc::clone(&self.lock),

@@ -39,7 +39,7 @@ pub(super) struct Request {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Question {
-    /// Reads a page of the ledger. The request's lock hash is ignored, because a command may know only the ledger's path.
+    /// Reads a page of the ledger. The request's lock hash is ignored, because the client might not know the cluster lock.
     Read(PageRequest),
     /// Checks, stores or removes the last epoch of the key shares.
     #[serde(untagged)]

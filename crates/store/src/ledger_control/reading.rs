@@ -19,7 +19,7 @@ pub struct LedgerContents {
     pub lock_hash: Root,
     /// The histories of all validators in the ledger, in ascending order of their keys.
     pub history: Interchange,
-    /// The promised handover, if there is one.
+    /// The epoch after which the ledger refuses to sign because new key shares take over, if the ledger has stored one.
     pub handover: Option<Handover>,
     /// Whether the contents came from a running node, which continues to sign.
     pub is_node_running: bool,

@@ -29,7 +29,7 @@ pub(super) fn socket_path(ledger: &Path) -> PathBuf {
     name.into()
 }
 
-/// Serves the control socket until it is dropped, one connection after the other.
+/// The server of the control socket. It handles one connection at a time. Dropping this value stops the server.
 #[derive(Debug)]
 pub struct ControlServer(JoinHandle<()>);
 
@@ -101,7 +101,7 @@ async fn serve_one(
         }
     };
     match request.question {
-        // Reading needs no matching lock hash, because a command may know only the ledger's path.
+        // The lock hash is not checked for reading, because the client might not know the cluster lock.
         Question::Read(page_request) => {
             let reply = match ledger.page(page_request).await {
                 Ok(page) => PageReply::Page { lock_hash, page },
@@ -113,6 +113,7 @@ async fn serve_one(
             let reply = if request.lock_hash == lock_hash {
                 execute_command(command, is_this_node, clock, ledger, lock_rotation).await
             } else {
+                // The client prints this text after the ledger's path, so "its" refers to the ledger.
                 Reply::Refused(format!(
                     "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
                 ))
@@ -145,12 +146,13 @@ async fn execute_command(
 /// A ceremony stores a last epoch in the ledger, but the ledger does not record which ceremony stored it. So a second ceremony could
 /// remove the first ceremony's last epoch, or mistake that epoch for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
-    // `Command::Unchanged` only asks whether the ledger has a last epoch, which is always harmless.
-    if command == Command::Unchanged {
+    let only_checks_for_last_epoch = command == Command::Unchanged;
+    if only_checks_for_last_epoch {
         return None;
     }
     // The node is in a ceremony exactly if the directory of its next lock names a suggestion.
     let suggestion = lock_rotation.suggestion()?;
+    // The client prints this text after the ledger's path, so "its" refers to the ledger.
     Some(Reply::Refused(format!(
         "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"
     )))

@@ -95,7 +95,7 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
-    // The last place is next to the ledger. If the ledger is in the lock's directory, the place next to the lock is the only one.
+    // The list always has the path next to the lock. A path next to the ledger follows, if the ledger is in another directory.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {

@@ -19,23 +19,23 @@ use crate::{DataDirectory, Error, directory, names};
 
 /// Decides whether this start runs the doppelganger check. Call this before the ledger is created.
 ///
-/// An unfinished check continues. A new check begins only at the first start, and only in two cases: the keys were split, or the signing
-/// history has attestations that all predate `now`. A marker file then records that the check has begun.
+/// An unfinished check continues. A new check begins only at the first start, and only if another client may still sign with the keys. A
+/// marker file then records that the check has begun.
 ///
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
-    // `wait` is set while the marker file of the check exists.
-    let has_unfinished_check = data.node_state().wait.is_some();
-    if has_unfinished_check {
+    let unfinished_check = data.node_state().wait;
+    if unfinished_check.is_some() {
         return Ok(true);
     }
-    let is_first_start = !exists(data.ledger())?;
-    // Without a history to import, this start cannot create the ledger, and so is no first start.
+    // The first start is the one that creates the ledger from a declared signing history.
+    let has_ledger = exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client may still sign with keys that were split or have attested before.
+    // Keys that were split, or that have attested before, may still be in use elsewhere. A history that reaches `now` does not count,
+    // because it may come from this cluster's old key shares, which still sign.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
-    let needs_check = is_first_start && may_sign_elsewhere;
+    let needs_check = !has_ledger && may_sign_elsewhere;
     if needs_check {
         write_doppelganger_marker(data)?;
     }
@@ -67,33 +67,37 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    // The history of a changed cluster reaches ahead to the handover. So the imported history rules the check out only if it is known to
-    // end in a future epoch.
-    let is_history_ahead = now.is_some_and(|current| last_target > current);
-    if is_history_ahead {
+    // The history of a changed cluster reaches into the future, up to the handover.
+    let is_from_changed_cluster = now.is_some_and(|current| last_target > current);
+    if is_from_changed_cluster {
         return Ok(false);
     }
     let has_node_run = first_existing(traces_of_a_node(data))?.is_some();
-    if has_node_run {
+    if has_node_run || may_have_declared_changed_cluster(data, now)? {
         return Ok(false);
-    }
-    for file in declaration::find(data)? {
-        let Some(last_declared) = last_target_of_any_validator(&read_history(&file)?) else { continue };
-        // The test is stricter for a history that already waits for its import. That history rules the check out unless it is known to end
-        // before the current epoch, because it may come from a changed cluster too.
-        let is_history_past = now.is_some_and(|current| last_declared < current);
-        if !is_history_past {
-            return Ok(false);
-        }
     }
     write_doppelganger_marker(data).map_err(declaration::advise_other_ledger_file)?;
     Ok(true)
+}
+
+/// Whether a signing history that already waits for its import may come from a changed cluster, whose old key shares still sign.
+///
+/// That is ruled out only if all of the history's attestations are before the epoch `now`. An unknown `now` rules nothing out.
+fn may_have_declared_changed_cluster(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
+    for file in declaration::find(data)? {
+        let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
+        if now.is_none_or(|current| last_target >= current) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn are_keys_split(data: &DataDirectory) -> bool {
     data.path(names::KEYS_SPLIT).exists()
 }
 
+/// Requests the doppelganger check, by writing its marker file. The marker is deleted when the check is over.
 pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     directory::replace_file(&data.path(names::KEYS_WATCHED), b"", 0o644)
 }
@@ -127,11 +131,11 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Looks for evidence that Phalanx has used this directory, and returns the first such file. A signing history that waits for its import
-/// counts too, because only Phalanx writes that file.
+/// Returns the path of a file that only Phalanx writes, if the directory has one. That may be the ledger, another file of a node, or a
+/// signing history that waits for its import.
 ///
-/// If such a file exists but the ledger does not, the ledger was lost. The lost ledger may have had an epoch after which the key shares
-/// must not sign.
+/// A directory with such a file must not get an empty ledger as if only Charon had run there. An earlier ledger may have been lost,
+/// together with an epoch after which the key shares must not sign.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -173,7 +177,8 @@ pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
     declaration::write(data, &directory::empty_history()).map(drop)
 }
 
-/// Deletes the marker of a ledger that was created after Charon. Call this once the ledger is trusted.
+/// Deletes the marker file which says that the ledger may lack the signatures of an earlier Charon node. Call this once the ledger is
+/// trusted.
 pub fn remove_charon_marker(data: &DataDirectory) {
     // Usually there is no marker.
     let _ = fs::remove_file(data.path(names::AFTER_CHARON));

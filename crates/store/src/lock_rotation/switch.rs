@@ -29,8 +29,9 @@ struct Switching<'a> {
     next: Lock,
     /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     last_epoch: Option<Epoch>,
-    /// The node's shares of the former and of the next lock.
+    /// The public keys of the node's key shares in the former lock.
     old_shares: BTreeSet<PublicKeyBytes>,
+    /// The public keys of the node's key shares in the next lock.
     new_shares: BTreeSet<PublicKeyBytes>,
     /// The directory that keeps the former lock.
     archive: PathBuf,
@@ -38,7 +39,7 @@ struct Switching<'a> {
 }
 
 impl LockRotation {
-    /// Replaces the present lock and keystores with the next lock and its keystores. The node must be stopped.
+    /// Replaces the node's cluster lock and keystores with the next ones. The node must be stopped.
     ///
     /// # Errors
     /// A file cannot be read or written. The next call resumes the switch.
@@ -48,7 +49,8 @@ impl LockRotation {
         // An error is ignored, because some file systems do not support file locks.
         let _ = directory_guard.lock();
         let Some(NextLock { lock: next, last_epoch }) = self.next_lock()? else { return Ok(()) };
-        // The lock that is being replaced is read from a copy, because an interrupted switch may already have overwritten the original.
+        // `former` is the cluster lock that this switch replaces. It is read from a copy, because an interrupted switch may already have
+        // overwritten the original.
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let replacement_proofs = ends::read(&paths.data, &former, key)?;
         let plan = Plan {
@@ -114,7 +116,7 @@ impl Switching<'_> {
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
-            // The notes are the peers' watermarks and addresses, and the suggestions.
+            // Carries the peers' watermarks and addresses over to the next lock, and deletes the old lock's suggestions.
             Operation::CarryNotes => self.update_remaining_files(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
@@ -129,9 +131,9 @@ impl Switching<'_> {
     /// key shares meanwhile.
     fn put_next_away(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
-        let kept = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
+        let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
-            topic = "change", kept = %kept.display(),
+            topic = "change", kept = %archive_path.display(),
             "the lock of more validators is put away, because its key shares have ended"
         );
         Ok(())
@@ -243,7 +245,10 @@ fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(),
         if path.extension().is_some_and(|ending| ending == "txt") && !path.with_extension("json").exists() {
             move_or_copy(&path, &archive.join(entry.file_name()))?;
             let kept = archive.join(entry.file_name());
-            tracing::warn!(topic = "change", kept = %kept.display(), "a new keystore was moved without its password: put this file beside it");
+            tracing::warn!(
+                topic = "change", kept = %kept.display(),
+                "a new keystore was moved without its password: put this file beside it"
+            );
         }
     }
     Ok(())

@@ -11,7 +11,7 @@ pub(crate) struct ChainTime {
 }
 
 impl ChainTime {
-    /// Lowers the epochs and the slot in a peer's claim, so that they are not later than this time.
+    /// Caps the signatures that a peer claims to have seen: the epochs at `self.epoch`, and the block's slot at `self.slot`.
     pub(super) fn cap_claim(self, seen: Watermark) -> Watermark {
         let vote = seen.vote.map(|vote| AttestationEpochs {
             source: vote.source.min(vote.target).min(self.epoch),
@@ -28,8 +28,8 @@ pub(crate) enum Clearance {
     Nothing,
     /// The node may sign a message only if the message cannot conflict with a signature that the ledger has lost.
     ///
-    /// In `Above(lost, floor)`, `lost` has the highest epoch and slot of any lost signature. `floor` is the stored limit at or below which
-    /// the ledger refuses to sign. The node signs only once `floor` has reached `lost`.
+    /// The first field is an upper bound on the epochs and slots of lost signatures. The second field is the ledger's stored floor, at or
+    /// below which the ledger refuses to sign. Nothing is signed until the floor is as high as the bound.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -40,9 +40,11 @@ impl Clearance {
     pub(crate) fn allows(self, message: Signable) -> bool {
         match self {
             Clearance::Nothing => false,
-            Clearance::Above(possibly_lost, stored_floor) => {
-                let cannot_conflict_with_lost_signature = possibly_lost.allow(message);
-                cannot_conflict_with_lost_signature && has_floor_reached(stored_floor, possibly_lost, message)
+            Clearance::Above(lost_bound, stored_floor) => {
+                let is_above_lost_signatures = lost_bound.allow(message);
+                // The bound is only in memory. Before the node signs, the ledger itself must refuse everything up to the bound.
+                let has_ledger_stored_bound = floor_covers_bound(stored_floor, lost_bound, message);
+                is_above_lost_signatures && has_ledger_stored_bound
             }
             Clearance::Everything => true,
         }
@@ -55,13 +57,13 @@ impl Clearance {
         let Signable::Attestation { source, target } = message else { return false };
         let is_target_safe = target > lost_bound.last_target();
         let is_source_too_early = source < lost_bound.first_source();
-        has_floor_reached(stored_floor, lost_bound, message) && is_target_safe && is_source_too_early
+        floor_covers_bound(stored_floor, lost_bound, message) && is_target_safe && is_source_too_early
     }
 }
 
 /// Whether the ledger's stored floor is at least as high as any signature that the ledger may have lost. If `message` is an attestation,
 /// the target epochs are compared. If it is a block, the slots are compared.
-fn has_floor_reached(stored_floor: Watermark, lost_bound: FormerSignatures, message: Signable) -> bool {
+fn floor_covers_bound(stored_floor: Watermark, lost_bound: FormerSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {
             stored_floor.vote.is_some_and(|vote| vote.target >= lost_bound.last_target())

@@ -11,8 +11,8 @@ pub(super) enum FloorWrite {
     Due(Time),
     /// The ledger is writing.
     UnderWay,
-    /// The ledger is writing, and a second write has to follow. A new claim or a higher common floor has arrived during the first write.
-    UnderWayAgain,
+    /// The ledger is writing, and a second write is due afterwards, because the required floors have risen meanwhile.
+    UnderWayAndDue,
 }
 
 impl FloorWrite {
@@ -20,7 +20,7 @@ impl FloorWrite {
     pub(super) fn schedule(&mut self, now: Time) {
         *self = match *self {
             FloorWrite::Done | FloorWrite::Due(_) => FloorWrite::Due(now),
-            FloorWrite::UnderWay | FloorWrite::UnderWayAgain => FloorWrite::UnderWayAgain,
+            FloorWrite::UnderWay | FloorWrite::UnderWayAndDue => FloorWrite::UnderWayAndDue,
         };
     }
 }

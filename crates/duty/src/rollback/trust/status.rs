@@ -14,7 +14,8 @@ pub enum TrustReason {
     Operator,
     /// These peers reported what they have seen of this node.
     Peers(Vec<PeerIndex>),
-    /// Too few peers have replied. But two epochs have passed since any former process ended, so that process's duties are over.
+    /// Too few peers have replied, so the node has waited for two epochs. Any signature that the ledger may have lost is now too old to
+    /// concern a current duty.
     Waited,
 }
 
@@ -31,7 +32,7 @@ pub struct StartCheck {
     pub blocks_from: Slot,
     /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
     pub votes_from: Epoch,
-    /// The first epoch in which all attestations pass the rollback check. Before this epoch, an attestation also needs a recently justified
-    /// source.
+    /// The first epoch in which the rollback check lets every attestation pass. Between `votes_from` and this epoch, an attestation passes
+    /// only if its source is recent.
     pub all_from: Epoch,
 }

@@ -47,7 +47,7 @@ impl Starting {
 
     /// The peer reports what it has seen since then.
     fn hear(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
-        self.trust.set_listening_since(PeerIndex(peer), Some(since));
+        self.trust.set_recording_since(PeerIndex(peer), Some(since));
         let seen = highest.map(|highest| (KEY, highest)).into_iter().collect();
         let is_false = self.trust.take_claims(PeerIndex(peer), seen, &Watermarks::new(), present(), START);
         assert!(!is_false, "an honest claim");
@@ -122,7 +122,7 @@ fn who_has_listened_since_before_genesis_has_missed_nothing() {
 
 #[test]
 fn clocks_that_agree_may_still_differ_by_a_third_of_a_slot() {
-    let last = |after_ns| former_signatures(Time(START.0 + after_ns), &window()).last_slot();
+    let last = |after_ns| highest_signable_by(Time(START.0 + after_ns), &window()).last_slot();
     assert_eq!((last(2 * SLOT_NS / 3 - 1), last(2 * SLOT_NS / 3)), (Slot(84), Slot(85)));
 }
 
@@ -144,10 +144,10 @@ fn a_peer_that_was_restored_or_whose_clock_is_wrong_confirms_nothing() {
     node.hear(1, LONG_AGO, None);
     node.hear(2, Time(START.0 - SLOT_NS), None);
     node.hear(3, LONG_AGO, None);
-    node.trust.set_listening_since(PeerIndex(3), None);
+    node.trust.set_recording_since(PeerIndex(3), None);
     assert_eq!(node.settle(GRACE), None);
     assert_eq!(node.trust.clearance(), Clearance::Nothing, "nor is the time known");
-    node.trust.set_listening_since(PeerIndex(3), Some(LONG_AGO));
+    node.trust.set_recording_since(PeerIndex(3), Some(LONG_AGO));
     assert!(node.settle(GRACE).is_some());
 }
 
@@ -427,7 +427,7 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
     assert_eq!(node.allows(84, (9, 10)), (false, false));
     node.hear(3, START, None);
     assert_eq!(node.settle(GRACE), None, "it may have been restored too");
-    node.trust.set_listening_since(PeerIndex(3), Some(LONG_AGO));
+    node.trust.set_recording_since(PeerIndex(3), Some(LONG_AGO));
     node.trust.set_linked_since(PeerIndex(3), Some(START));
     assert!(node.settle(GRACE).is_some());
 }
@@ -440,7 +440,7 @@ fn a_peer_that_restarts_does_not_take_back_what_it_has_vouched_for() {
     node.settle(GRACE);
     node.store(GRACE);
     assert_eq!(node.allows(84, (9, 10)), (true, true));
-    node.trust.set_listening_since(PeerIndex(2), Some(Time(START.0 + GRACE)));
+    node.trust.set_recording_since(PeerIndex(2), Some(Time(START.0 + GRACE)));
     node.settle(2 * GRACE);
     assert_eq!(node.allows(84, (9, 10)), (true, true));
     node.trust.doubt(Time(START.0 + 2 * GRACE));

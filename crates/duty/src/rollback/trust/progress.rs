@@ -1,0 +1,48 @@
+//! Tells the operator how far the rollback check has come, and from when the node will sign.
+
+use eth::{Epoch, Slot};
+use qbft::PeerIndex;
+
+use super::{StartCheck, Trust, after, highest_signable_by};
+use crate::clocks::Clocks;
+use crate::window::Window;
+
+impl Trust {
+    /// Returns the progress of the rollback check for the operator, or `None` once the ledger is trusted.
+    pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
+        if self.is_trusted() {
+            return None;
+        }
+        let spec = window.spec();
+        let epoch_ns = window.epoch_ns();
+        // A cluster with f = 0 cannot tolerate a node that runs twice. So a former process is assumed to sign for one more epoch. This
+        // process waits for that epoch and one further epoch before it signs.
+        let tolerates_no_fault = self.size.faults == 0;
+        let former_process_end = if tolerates_no_fault { after(self.began, epoch_ns) } else { self.began };
+        let signing_from = if tolerates_no_fault { after(former_process_end, epoch_ns) } else { self.began };
+        let first_slot = window.slot_at(signing_from);
+
+        // The node signs only above the highest epoch and slot that the ledger may have lost. Until these are known, they are estimated.
+        let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(former_process_end, window));
+
+        // The check can withhold attestations for two epochs after the former process has ended.
+        let last_withholding_instant = after(former_process_end, 2 * epoch_ns - 1);
+        let last_withholding_epoch = spec.epoch_of(window.slot_at(last_withholding_instant));
+        Some(StartCheck {
+            answered: self.count_useful_replies(window),
+            needed: self.size.faults + 1,
+            is_time_confirmed: clocks.has_been_confirmed(),
+            blocks_from: Slot(highest_lost.last_slot().0.saturating_add(1)).max(first_slot),
+            votes_from: Epoch(highest_lost.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
+            all_from: Epoch(last_withholding_epoch.0.saturating_add(1)),
+        })
+    }
+
+    /// Counts the peers that have replied, and that were already watching this node one epoch before the check began.
+    fn count_useful_replies(&self, window: &Window) -> usize {
+        let has_seen_enough = |peer: &&PeerIndex| {
+            self.vouches_since(peer).is_some_and(|since| after(since, window.epoch_ns()) <= self.began)
+        };
+        self.claims.keys().filter(has_seen_enough).count()
+    }
+}
