@@ -105,7 +105,8 @@ struct Combination<'a> {
     threshold: u8,
     tasks: Vec<Task<'a>>,
     verifier: Verifier<'a>,
-    /// A cache of the cheapest quorum for each set of available shares. Most items of a batch have the same set.
+    /// For each set of available shares, the quorum that is fastest to interpolate, or `None` if the set has too few shares. This cache
+    /// pays off because most items of a batch have the same set.
     quorums: BTreeMap<Vec<ShareIndex>, Option<Quorum>>,
 }
 
@@ -141,8 +142,10 @@ impl<'a> Combination<'a> {
             verdict
         } else {
             // At least one result is the identity or outside the subgroup. Set those results aside, and verify the rest.
-            failed
-                .extend(candidates.extract_if(.., |candidate| !is_nonzero_in_subgroup(&candidate.signature)));
+            let unusable =
+                candidates.extract_if(.., |candidate| !is_nonzero_in_subgroup(&candidate.signature));
+            failed.extend(unusable);
+            // `entries` mirrors `candidates`, so remove the same results there.
             entries.retain(|entry| is_nonzero_in_subgroup(&entry.signature));
             self.verifier.all_hold(&entries)
         };

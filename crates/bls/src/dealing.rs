@@ -105,10 +105,11 @@ impl Commitment {
     /// # Errors
     /// [`Error::PublicKey`]: the share is zero. This never happens by chance, but a malicious dealer can cause it.
     pub fn share_key(&self, share: ShareIndex) -> Result<SharePublicKey, Error> {
-        let points: Vec<_> = self.0.iter().map(|point| point.0.into()).collect();
-        // The value is the weighted sum of the points, with the weights 1, x, x², … for the share number x.
-        let powers = Lagrange::of_coefficients(share.number(), points.len());
-        let value = powers.interpolate::<G1>(&points);
+        let coefficients: Vec<_> = self.0.iter().map(|point| point.0.into()).collect();
+        // The value at x is the sum of the coefficients, weighted with 1, x, x², …. No interpolation takes place here. `Lagrange` is used
+        // only because its `interpolate` computes such a weighted sum.
+        let powers_of_x = Lagrange::of_coefficients(share.number(), coefficients.len());
+        let value = powers_of_x.interpolate::<G1>(&coefficients);
         PublicKey::from_projective(&value).map(SharePublicKey)
     }
 
@@ -125,6 +126,7 @@ impl Commitment {
     pub fn sum(commitments: &[&Commitment]) -> Result<Commitment, Error> {
         let (first, rest) = commitments.split_first().ok_or(Error::Empty)?;
         let sum_coefficient = |position: usize| {
+            // Adding the first point to the identity converts that point to projective form.
             let start = G1::add(&Default::default(), &first.0[position].0.into());
             let points = rest.iter().map(|commitment| commitment.0[position].0.into());
             points.fold(start, |sum, point| G1::add(&sum, &point))

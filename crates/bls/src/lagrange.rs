@@ -49,7 +49,8 @@ impl Lagrange {
         Lagrange::Wide { weights: weights.take(count).collect() }
     }
 
-    /// Returns the polynomial's value at the target, given its values `points` at the places.
+    /// Returns a polynomial's value at the x-coordinate for which these weights were computed. `points` are the polynomial's known values,
+    /// in the order of the weights.
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
@@ -60,8 +61,8 @@ impl Lagrange {
         }
     }
 
-    /// Whether `claimed` is the polynomial's value at the x-coordinate for which these weights were computed. This check needs no division,
-    /// so it is cheaper than interpolating.
+    /// Whether the polynomial through `points` has the value `claimed` at the x-coordinate for which these weights were computed. This
+    /// check needs no division, so it is cheaper than interpolating.
     pub(crate) fn passes_through<C: Curve>(&self, points: &[C::Affine], claimed: &C::Affine) -> bool {
         // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. For `Lagrange::Wide`, the denominator is 1.
         let mut points = points.to_vec();
@@ -74,7 +75,7 @@ impl Lagrange {
             }
             Lagrange::Wide { weights } => {
                 let mut weights = weights.clone();
-                let minus_one = Scalar::difference(0, 1);
+                let minus_one = Scalar::difference(0, 1); // 0 − 1, modulo the group order
                 weights.push(minus_one);
                 wide_sum::<C>(&weights, &points)
             }
@@ -96,7 +97,7 @@ impl Lagrange {
     }
 }
 
-/// A set of exactly `threshold` shares, with the weights that interpolate their values to x = 0.
+/// A set of exactly `threshold` shares, with the weights that interpolate their values to x = 0. This is not the quorum of consensus.
 pub(crate) struct Quorum {
     pub(crate) shares: Vec<ShareIndex>,
     pub(crate) lagrange: Lagrange,
@@ -128,16 +129,16 @@ pub(crate) fn numbers(shares: &[ShareIndex]) -> Vec<u8> {
     shares.iter().map(|share| share.number()).collect()
 }
 
-/// Returns the Lagrange weights λᵢ modulo the group order.
-pub(crate) fn wide_weights(target: u8, places: &[u8]) -> Vec<Scalar> {
-    places
+/// Returns the Lagrange weights λᵢ modulo the group order. They give a polynomial's value at `target_x` from its values at `known_xs`.
+pub(crate) fn wide_weights(target_x: u8, known_xs: &[u8]) -> Vec<Scalar> {
+    known_xs
         .iter()
-        .map(|place| {
+        .map(|x| {
             let mut numerator = Scalar::from_u64(1);
             let mut denominator = Scalar::from_u64(1);
-            for other in places.iter().filter(|other| *other != place) {
-                numerator = numerator.multiply(&Scalar::difference(target, *other));
-                denominator = denominator.multiply(&Scalar::difference(*place, *other));
+            for other in known_xs.iter().filter(|other| *other != x) {
+                numerator = numerator.multiply(&Scalar::difference(target_x, *other));
+                denominator = denominator.multiply(&Scalar::difference(*x, *other));
             }
             numerator.multiply(&denominator.invert())
         })
@@ -217,7 +218,7 @@ fn wide_sum<C: Curve>(weights: &[Scalar], points: &[C::Affine]) -> C::Projective
     for weight in weights {
         scalars.extend_from_slice(&weight.to_blst().b);
     }
-    C::multiply_each(points, &scalars, SCALAR_BITS)
+    C::sum_of_products(points, &scalars, SCALAR_BITS)
 }
 
 /// An integer as signed binary digits: the bits of `plus` minus the bits of `minus`.

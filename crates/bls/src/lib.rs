@@ -9,7 +9,7 @@
 //!  GroupPublicKey     SharePublicKey ────────►  combine, combine_batch
 //!      ▲                     │                    │              │
 //!      └── check_sharing ────┘                    ▼              ▼
-//!                                         GroupSignature   culprits: who sent a wrong partial
+//!                                         GroupSignature   culprits: shares with an invalid partial signature
 //!
 //!  For a distributed key, each member deals a Polynomial and sends its Commitment with a Proof.
 //!
@@ -19,7 +19,7 @@
 //!  aggregate         adds signatures without weights, as the cluster lock requires
 //! ```
 //!
-//! **Never here:** Ethereum types, a clock, a socket, a disk or a thread. A root is just 32 bytes, and callers supply all
+//! **Never here:** this crate uses no Ethereum types, and no clock, socket, disk or thread. A root is just 32 bytes, and callers supply all
 //! randomness, as bytes or as a seed.
 //!
 //! **Terms.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made with a

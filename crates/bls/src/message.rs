@@ -10,7 +10,7 @@ use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{SecretKey, Signature};
 
 /// The number of keys at which precomputing a table of the message's multiples becomes faster than signing with each key alone.
-const MANY: usize = 20;
+const MIN_KEYS_FOR_TABLE: usize = 20;
 
 /// A message hashed to a point of G2 (RFC 9380).
 ///
@@ -45,7 +45,7 @@ impl HashedMessage {
     /// Signs this message with each key, and returns the signatures in the keys' order. With a hundred keys, this is five times as fast as
     /// signing separately.
     pub fn sign_with_all<'a>(&self, keys: impl ExactSizeIterator<Item = &'a SecretKey>) -> Vec<Signature> {
-        if keys.len() < MANY {
+        if keys.len() < MIN_KEYS_FOR_TABLE {
             return sign_each(keys.map(|key| (key, self)));
         }
         let secrets: Vec<&blst_scalar> = keys.map(|key| (&key.0).into()).collect();
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn many_keys_sign_as_each_does_alone() {
         let key = |number: u32| SecretKey::from_wide_be(&number.to_be_bytes()).expect("not zero");
-        for count in [0, 1, MANY as u32, 100] {
+        for count in [0, 1, MIN_KEYS_FOR_TABLE as u32, 100] {
             let keys: Vec<SecretKey> = (1..=count).map(key).collect();
             let alone: Vec<Signature> = keys.iter().map(|key| key.sign(b"message")).collect();
             assert_eq!(HashedMessage::new(b"message").sign_with_all(keys.iter()), alone);

@@ -18,9 +18,9 @@ const CHALLENGE_TAG: &[u8] = b"BLS12381_XMD:SHA-256_SSWU_RO_";
 /// A proof as it is sent: two numbers modulo the group order, big-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proof {
-    /// The hash that binds the proof to dealer and commitment.
+    /// The hash that binds the proof to its dealer and to the dealer's commitment.
     pub challenge: [u8; 32],
-    /// The response to the challenge, which needs the secret.
+    /// The response to the challenge. Only someone who knows the secret can compute this response.
     pub response: [u8; 32],
 }
 
@@ -79,7 +79,10 @@ fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     }
 }
 
+/// Computes the proof's challenge. `constant` is the public key of the dealer's secret, and `nonce` is the public key of the proof's
+/// one-time secret.
 fn challenge(dealer: ShareIndex, constant: &PublicKey, nonce: &PublicKey) -> Scalar {
+    // The hashed message has one byte for a context, which is always zero.
     const CONTEXT: u8 = 0;
     let message = [&[dealer.number(), CONTEXT][..], &constant.to_bytes(), &nonce.to_bytes()].concat();
     Scalar::from_blst(&hash_to_scalar(&message, CHALLENGE_TAG))

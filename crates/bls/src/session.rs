@@ -12,12 +12,11 @@ use crate::{Error, PublicKey, SecretKey, Signature};
 const BASIC_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_NUL_";
 
 impl SecretKey {
-    /// Returns the Diffie-Hellman shared secret of this key and `their_key`, as a compressed point. Derive an encryption key from the
-    /// result
-    /// instead of using it directly.
+    /// Returns the Diffie-Hellman shared secret of this key and `their_key`, as a compressed point. Do not encrypt with the result
+    /// directly, but derive a key from it.
     ///
     /// # Errors
-    /// None in practice: a key times a secret is never the identity.
+    /// The shared point is the identity. That cannot happen, because a public key is never the identity and a secret key is never zero.
     pub fn agree(&self, their_key: &PublicKey) -> Result<Zeroizing<[u8; 48]>, Error> {
         let theirs = G1::to_projective(&their_key.0.into());
         let shared = PublicKey::from_projective(&G1::multiply(&theirs, &self.to_scalar()))?;

@@ -126,14 +126,13 @@ impl fmt::Debug for PartialSignature {
     }
 }
 
-/// Decodes one share's signatures of several messages, with the same results as [`PartialSignature::from_bytes`].
+/// Decodes the signatures that `share` has made, one per message. The results are the same as with [`PartialSignature::from_bytes`].
 ///
-/// `quorums` has one list per message, with the decoded signatures of exactly `threshold` other shares. All lists must name the same
-/// shares.
+/// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
+/// same shares.
 ///
-/// The signatures in `quorums` determine what `share` should have signed. If interpolation is cheaper than decoding, this function
-/// interpolates the expected signature and compares its encoding with the given bytes. In a cluster of four, that takes a quarter of the
-/// time.
+/// A list determines the signature that `share` should have made. If interpolation is cheaper than decoding, this function interpolates
+/// that signature and compares its encoding with the given bytes. In a cluster of four, this is four times as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

@@ -76,11 +76,11 @@ pub enum Signed {
         /// The root of the execution payload envelope.
         root: Root,
     },
-    /// A payload attestation. The validator is not covered by the signature.
+    /// A payload attestation. The signature covers only `data`, and not the validator's index.
     PayloadAttestation {
         /// The signed data.
         data: PayloadAttestationData,
-        /// The member of the committee.
+        /// The attesting validator, which is a member of the payload timeliness committee.
         validator: ValidatorIndex,
     },
     /// Proposer preferences: the fee recipient and gas limit that builders are to use.
@@ -163,9 +163,11 @@ impl Signed {
 
     /// Whether a signature of this message may be sent only to peers that speak Phalanx's own *fast protocol*.
     ///
-    /// Two messages are unfit for other peers. The first is a block root without its block, which those peers cannot decode. The second is
-    /// a blinded block whose payload is held by the node that built it. Those peers would try to publish that block as a builder's block,
-    /// although no builder has its payload.
+    /// Peers without that protocol would mishandle two messages:
+    ///
+    /// - A block root without its block. They cannot decode it.
+    /// - A blinded block that was built locally. They would try to publish it as a builder's block, but only the node that built the block
+    ///   has the payload.
     pub fn is_for_fast_peers_only(&self) -> bool {
         match self {
             Signed::Block(proposal) => proposal.is_payload_held(),
@@ -179,11 +181,11 @@ impl Signed {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
-                // A builder request has no subcommittee, so `Seat::subcommittee` identifies the builder instead. `request.data` is the
-                // builder's host name, or a value agreed with that builder. Use the first eight bytes of its root.
-                let root = request.data.root().0;
-                let first_bytes: [u8; 8] = std::array::from_fn(|index| root[index]);
-                SubcommitteeIndex(u64::from_le_bytes(first_bytes))
+                // A builder request has no subcommittee, so the seat's `subcommittee` field holds an ID of the builder instead.
+                // `request.data` identifies the builder: it is a host name, or a value agreed with the builder.
+                let builder_hash = request.data.root().0;
+                let builder_id: [u8; 8] = std::array::from_fn(|index| builder_hash[index]);
+                SubcommitteeIndex(u64::from_le_bytes(builder_id))
             }
             _ => SubcommitteeIndex(0),
         };

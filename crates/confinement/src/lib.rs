@@ -7,10 +7,10 @@
 //! ```
 //!
 //! Landlock blocks access to the file system and to other processes. On older kernels Landlock has gaps, which the seccomp filter closes.
-//! The signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on
-//! the handler.
+//! The signal handler forwards file operations to the broker, so the program and its libraries need no changes. An intruder gains nothing
+//! by bypassing the handler, because the kernel and the broker enforce the limits.
 //!
-//! **Never here:** the list of files that a node may use. That list is in `store::names` and `node::keeper`.
+//! **Never here:** this crate does not list the files that a node may use. That list is in `store::names` and `node::keeper`.
 //!
 //! **Read next:** `linux/filter.rs` for the calls that pass, then `linux/broker.rs`.
 

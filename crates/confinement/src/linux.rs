@@ -22,14 +22,16 @@ pub use self::handler::take_refused_calls;
 pub use self::pulse::{PULSE, send_pulse, start_pulse_watchdog};
 use crate::Right;
 
-/// The Landlock version of Linux 5.13. Using no newer access rights gives the same confinement on every kernel.
+/// The Landlock version of Linux 5.13. The sandbox uses no newer features, so that the confinement is the same on every kernel.
 const LANDLOCK: ABI = ABI::V1;
 
-/// Returns the reason why this system cannot confine a process, or `None` if it can. Tries Landlock and seccomp on a temporary thread.
+/// Tests whether this system can confine a process, by trying Landlock and seccomp on a temporary thread.
+///
+/// Returns `None` if both work. Returns an explanation if one of their system calls is missing or forbidden.
 ///
 /// # Errors
-/// The trial fails although no system call is missing or forbidden. An intruder could cause this by exhausting a resource, so the caller
-/// must not turn confinement off after an error.
+/// The test has failed for any other reason. An intruder could cause such a failure by exhausting a resource. So the caller must not turn
+/// confinement off after an error.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
     trial.join().map_err(|_| io::Error::other("the trial has panicked"))?
@@ -37,6 +39,8 @@ pub fn obstacle() -> io::Result<Option<String>> {
 
 /// Applies Landlock and seccomp to the calling thread. Returns an explanation if either mechanism is unavailable.
 fn try_confining_thread() -> io::Result<Option<String>> {
+    // Both explanations name the two possible causes. Either the kernel lacks the mechanism, or the service manager or the container
+    // runtime has installed a filter that blocks the mechanism's system calls.
     if let Err(error) = restrict_file_access(&[]) {
         let why = "the kernel has no Landlock, or a filter of the service or the container refuses its calls";
         return explain_if_unavailable(error, why);
@@ -111,7 +115,7 @@ pub fn detach(name: &CStr) -> io::Result<()> {
 /// Confines this process irreversibly. The process can still read the files beneath `readable`, and asks the broker for all other files.
 ///
 /// # Errors
-/// The process has a second thread, which Landlock would not restrict, or the system has an [`obstacle`] to confinement.
+/// The system has an [`obstacle`] to confinement, or the process has more than one thread. Landlock would restrict only the calling thread.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("the process has more than one thread"));
@@ -122,7 +126,8 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
     restrict_file_access(&places)?;
-    // Keep the descriptors open. Otherwise the kernel may drop a `/proc` entry together with its Landlock rule.
+    // `readable` may include paths in `/proc`. The kernel may discard an unused `/proc` entry, and the entry's Landlock rule with it.
+    // Keeping the descriptors open prevents that.
     std::mem::forget(places);
     filter::apply()
 }

@@ -4,8 +4,8 @@
 //! node has sent. The file is removed when the ceremony is over.
 //!
 //! Entries contain parts of new keys, so they are encrypted with AES-256-GCM, using the entry's number as the nonce. The encryption key is
-//! derived from the journal's salt and the node's identity key. The identity key is stored beside the journal, so the new keystores'
-//! passphrase, if there is one, also goes into the encryption key.
+//! derived from the journal's salt and the node's identity key. Both are on the same disk, so a thief of the disk could decrypt the
+//! journal. If the new keystores have a passphrase, the encryption key therefore depends on that passphrase too.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -124,7 +124,8 @@ impl CeremonyJournal {
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            // A gap and a failed decryption get the same error.
+            // A gap and a failed decryption get the same error. Its message first suggests a wrong key or passphrase. Failing that, it
+            // tells the operators to repeat the ceremony, but only if none of them has received a cluster lock.
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,
@@ -201,6 +202,7 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
 fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
+            // Another process has this journal open. The message asks the operator to stop that process.
             journal_error(path, "another process takes part in the ceremony with it: stop that one first")
         }
         _ => journal_error(path, &format!("{error}. {}", database_remedy(error))),

@@ -17,7 +17,7 @@ impl<M: Clone> Consent<M> {
         Consent(messages.to_vec())
     }
 
-    /// The messages, in the order of their signatures.
+    /// The messages that may be signed. A signer returns its signatures in this order.
     pub fn messages(&self) -> &[M] {
         &self.0
     }

@@ -11,7 +11,7 @@ use age::secrecy::ExposeSecret;
 use eth::SignatureBytes;
 use zeroize::Zeroizing;
 
-/// The secret that opens envelopes.
+/// The secret key that decrypts *envelopes*. An envelope holds partial signatures that are encrypted for one operator.
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {

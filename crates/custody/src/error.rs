@@ -29,7 +29,8 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// The write-ahead log of an earlier ledger exists where a new ledger was to be created.
+    /// A new ledger cannot be created, because an earlier ledger has left its write-ahead log here. That log may hold the node's latest
+    /// signatures. The message tells the operator to move the earlier ledger and its log away together.
     #[error(
         "{} belongs to an earlier slashing ledger, and may hold the last it signed: keep both in one other place before a \
          new ledger is made", .path.display()
@@ -76,7 +77,8 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only.
+    /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only. The message offers two remedies: shut
+    /// the node down cleanly, or copy both files to a writable disk.
     #[error(
         "the slashing ledger {} was not closed, and its disk is mounted read-only: stop its node in order, or copy the ledger \
          with its log (the same name with -wal) to a disk that can be written to", .path.display()
@@ -122,7 +124,7 @@ pub enum Error {
         /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
-    /// The ledger belongs to the expiring key shares of another cluster lock.
+    /// The ledger records the signatures of another cluster lock's key shares, which expire. The new shares need a separate ledger.
     #[error(
         "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
          new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()
@@ -271,10 +273,11 @@ pub enum Error {
         /// The operation that needs the shares.
         purpose: &'static str,
     },
-    /// A command of the command line could not get a message signed, for example an exit.
+    /// A CLI command has failed to sign a message, for example an exit.
     #[error(transparent)]
     NotSigned(#[from] SignerError),
-    /// A key is not one of this node's shares in the cluster lock.
+    /// The cluster lock does not list this key share for this node. The message tells the operator to remove the share, or to use the lock
+    /// that the share belongs to.
     #[error(
         "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"
     )]
@@ -330,6 +333,7 @@ pub enum Error {
 /// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
 pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
+        // The last advice is to run the command as a user who has the permission.
         io::ErrorKind::PermissionDenied => {
             "The user that runs this has no permission: change the owner or the mode of the file and of the directories above \
              it, or run this as the user that has it"

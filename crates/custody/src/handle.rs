@@ -43,15 +43,18 @@ impl CustodyHandle {
         let mut results: Vec<_> =
             messages.iter().map(|(key, _)| Err(SignerError::NoShare { key: *key })).collect();
         let Some(spec) = self.spec.get() else { return results };
-        let ordered = OrderedMessage::all(messages, spec);
+        let messages = OrderedMessage::all(messages, spec);
 
-        let mut groups = Vec::new();
+        // Validators with the same message form one group. `to_sign` describes the groups for the request. `destinations` remembers each
+        // group's signing root, and its positions in `results`.
         let mut to_sign = Vec::new();
-        for ((root, _), positions) in group_equal_messages(&ordered) {
-            let keys: Vec<GroupKey> = positions.iter().map(|position| ordered[*position].key()).collect();
-            if let Some(reduced) = ReducedMessage::of(ordered[positions[0]].message(), spec) {
+        let mut destinations = Vec::new();
+        for ((signing_root, _), positions) in group_equal_messages(&messages) {
+            let keys: Vec<GroupKey> = positions.iter().map(|position| messages[*position].key()).collect();
+            let common_message = messages[positions[0]].message();
+            if let Some(reduced) = ReducedMessage::of(common_message, spec) {
                 to_sign.push((reduced, keys));
-                groups.push((root, positions));
+                destinations.push((signing_root, positions));
             } else {
                 // A running node never signs a registration or a deposit.
                 for (position, key) in positions.into_iter().zip(keys) {
@@ -59,18 +62,20 @@ impl CustodyHandle {
                 }
             }
         }
-        let Some(Answer::Signed(signed)) = (self.ask)(Request::Sign(to_sign)).await else { return results };
-        for ((root, positions), Signatures { hashed, each }) in groups.into_iter().zip(signed) {
-            let hashed_root = hashed.map(|Point(point)| Arc::new((root, HashedMessage::from_point(point))));
-            for (position, result) in positions.into_iter().zip(each) {
-                let key = ordered[position].key();
-                results[position] = match (result, hashed_root.clone()) {
-                    (Ok(Point(signature)), Some(hashed_root)) => Ok(OwnSignature {
-                        key,
-                        bytes: SignatureBytes(signature.to_bytes()),
-                        signature,
-                        message: hashed_root,
-                    }),
+
+        let Some(Answer::Signed(answers)) = (self.ask)(Request::Sign(to_sign)).await else { return results };
+        for ((signing_root, positions), answer) in destinations.into_iter().zip(answers) {
+            let Signatures { hashed: root_on_curve, each: outcomes } = answer;
+            // The signatures of a group share one copy of the hashed root. It is `None` if nothing was signed.
+            let hashed_root =
+                root_on_curve.map(|Point(point)| Arc::new((signing_root, HashedMessage::from_point(point))));
+            for (position, outcome) in positions.into_iter().zip(outcomes) {
+                let key = messages[position].key();
+                results[position] = match (outcome, hashed_root.clone()) {
+                    (Ok(Point(signature)), Some(message)) => {
+                        let bytes = SignatureBytes(signature.to_bytes());
+                        Ok(OwnSignature { key, bytes, signature, message })
+                    }
                     (Err(Denial::NotPermitted), _) => Err(SignerError::NotPermitted { key }),
                     _ => Err(SignerError::NoShare { key }),
                 };
@@ -100,7 +105,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns a signing permit for those items of the request that the ledger has already recorded on disk.
+    /// Looks up the request's items in the ledger, and returns a signing permit for the items that are on disk. This call records nothing,
+    /// so an earlier call must have recorded the items.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
@@ -119,13 +125,16 @@ impl CustodyHandle {
         (self.ask)(Request::SetSlashed(validators)).await;
     }
 
-    /// Sets the last epoch in which the key shares may sign. Neither a ceremony's command nor a disk failure can undo this limit.
+    /// Sets the last epoch in which the key shares may sign. This limit is permanent: neither a key ceremony nor a disk failure can undo
+    /// it.
     pub async fn expire(&self, last: Epoch) {
         (self.ask)(Request::Expire(last)).await;
     }
 
-    /// Makes the ledger refuse anything below the marks in `seen`, which are this node's highest signatures as its peers report them. Each
-    /// mark is capped at one epoch after the current slot. Returns the validators for which the ledger was behind.
+    /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
+    ///
+    /// `seen` holds each validator's highest signed epochs and slot. These values are capped at one epoch after the current slot.
+    /// Afterwards, the ledger refuses anything below them.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.

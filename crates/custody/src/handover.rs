@@ -14,7 +14,7 @@ use crate::epoch_clock::EpochClock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// Check that no earlier ceremony has set a last epoch for the key shares.
+    /// Confirm that the cluster is *unchanged*: no earlier ceremony has set a last epoch for the key shares.
     Unchanged,
     /// Report the latest epoch in which the old shares may have signed.
     SignedUpTo,
@@ -32,7 +32,8 @@ pub enum Reply {
     SignedUpTo(Epoch),
     /// The command has succeeded, and any change is on disk.
     Done,
-    /// [`Command::Promise`] has failed. The shares have already signed in this epoch, which is after the requested last epoch.
+    /// [`Command::Promise`] has failed, because the shares have already signed after the requested last epoch. The field is the latest
+    /// epoch in which they have signed.
     Late(Epoch),
     /// The command was refused, for this reason.
     Refused(String),
@@ -49,7 +50,7 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
-        // This command asks the ledger to confirm that no other ceremony has changed the cluster.
+        // A ceremony that replaces the key shares leaves a promise in the ledger. So a ledger without a promise counts as unchanged.
         Command::Unchanged => require_no_promise(ledger),
         // The shares may still sign in the current epoch, so never report an earlier epoch.
         Command::SignedUpTo => match require_no_promise(ledger) {
@@ -63,6 +64,7 @@ pub fn execute<S: Store>(
                 Err(latest_signed_epoch) => Reply::Late(latest_signed_epoch),
             }
         }
+        // Release the key shares from their last epoch, by withdrawing the promise.
         Command::Release => {
             ledger.withdraw_handover()?;
             Reply::Done
@@ -70,11 +72,10 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command on a ledger whose cluster lock is proven to be replaced. The proof has fixed the last epoch of the key shares for
-/// good.
+/// Executes a command when there is proof that the cluster lock was replaced. The proof has given the key shares a permanent last epoch.
 ///
-/// `Release` succeeds, but keeps that epoch. `Promise(epoch)` gets the reply `Late` if the shares have signed after `epoch`. The shares may
-/// have done so before the proof arrived.
+/// `Release` reports success, but changes nothing. `Promise(requested)` still gets the reply `Late` if the shares have signed after
+/// `requested`. Such a signature can date from before the proof arrived.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,

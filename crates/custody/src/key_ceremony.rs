@@ -19,13 +19,13 @@ pub struct KeyCeremony {
 }
 
 impl KeyCeremony {
-    /// Begins a ceremony, or reopens it from its journal. The journal's first entry is the ceremony's seed. Returns `None` if that entry
-    /// has the wrong length.
+    /// Begins a ceremony, or reopens it from its journal. Also returns the recorded entries, whose inputs the caller must replay with
+    /// [`step`](KeyCeremony::step).
     ///
-    /// Also returns the recorded entries, whose inputs the caller must replay with [`step`](KeyCeremony::step).
+    /// The journal's first entry is the ceremony's seed. `None` means that this entry has the wrong length, so the ceremony cannot resume.
     ///
     /// # Errors
-    /// The journal belongs to another ceremony or node, is otherwise damaged, is in use, or the disk fails.
+    /// The journal belongs to another ceremony or node, cannot be decrypted, or is in use. Also fails if the disk fails.
     pub fn open(
         plan: Plan,
         path: &Path,
@@ -88,8 +88,8 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the key shares that the ceremony has made, as an opaque [`NodeShares`] that does not reveal the secret keys.
-    /// [`Output::Store`] would reveal them, so that output reaches the caller without the shares.
+    /// Returns the key shares that the ceremony has made, as an opaque [`NodeShares`]. The caller must never see the secret keys. The
+    /// shares are therefore removed from [`Output::Store`], and handed out here instead.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }
@@ -97,8 +97,8 @@ impl KeyCeremony {
     /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
     /// The signatures of the operators' wallets are not checked.
     pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
-        // This node may finish only if all operators have their shares, or the cluster could be unable to sign. The nodes' signatures in
-        // the lock prove that. A lock before version 1.7 has no such signatures.
+        // The cluster may be unable to sign if an operator lacks its shares. So this node finishes only with proof that all operators have
+        // theirs. The proof is the nodes' signatures in the lock, which exist only from version 1.7 on.
         if lock.definition.version < FormatVersion::V1_7 {
             return None;
         }

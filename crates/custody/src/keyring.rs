@@ -131,8 +131,9 @@ impl Keyring {
     /// Converts a [`Permit`] into the [`SigningPermit`] that signing requires. Keeps only the validators whose whole keys are in this
     /// keyring.
     ///
-    /// The validator client of a test network uses this function. A [`Permit`] may come from an in-memory ledger, so it does not prove that
-    /// a record is on disk. The conversion is safe anyway, because the holder of a whole key can sign without any permit.
+    /// The validator client of a test network uses this function. A [`SigningPermit`] normally proves that a record is on disk, whereas a
+    /// [`Permit`] may come from an in-memory ledger. The conversion is safe anyway, because the holder of a whole key can sign without any
+    /// permit.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

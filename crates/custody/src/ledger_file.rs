@@ -70,13 +70,13 @@ impl SqliteStore {
         open::create(path, owner)
     }
 
-    /// Opens the owner's ledger. To start without history, the caller must use [`create`](SqliteStore::create).
-    ///
-    /// If the owner has validators that are not in the file yet, adds them.
+    /// Opens the existing ledger of `owner`, and adds the owner's validators that are not in the file yet.
     ///
     /// # Errors
-    /// The file is missing, is not an intact ledger, or belongs to another network, cluster or release. Also fails if the ledger belongs to
-    /// the expiring key shares of another cluster lock ([`Error::OtherShares`]), another process has the file open, or the disk fails.
+    /// - The file is missing. To start without history, use [`create`](SqliteStore::create).
+    /// - The file is not an intact ledger, or belongs to another network, cluster or release.
+    /// - The ledger belongs to another cluster lock, whose key shares expire ([`Error::OtherShares`]).
+    /// - Another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
     }
@@ -303,9 +303,11 @@ impl State<'_> {
     /// Deletes the records below their validator's *floor*, and removes the deleted rows from the digest. The floor is a lower bound that
     /// already forbids whatever those records forbid.
     ///
-    /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. An equal source
-    /// is enough, because the floor then forbids the same lower sources as the record. A record with the floor's own target or slot always
-    /// stays, so that the same message can be signed again.
+    /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The record has
+    /// two jobs. It forbids double votes and surrounded votes, whose targets are all below the floor's target. It also forbids surrounding
+    /// votes, whose sources are lower than its own, and so below the floor's source. The floor therefore does both jobs.
+    ///
+    /// A record with the floor's own target or slot always stays, so that the same message can be signed again.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {
         let delete_attestations = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \
                      AND source_epoch <= floor_source AND target_epoch < floor_target) \

@@ -37,7 +37,7 @@ pub struct Page {
     pub genesis_validators_root: Root,
     /// The last epoch in which the key shares may sign, and the number of slots per epoch. `None` if the shares have no last epoch.
     handover: Option<(Epoch, u64)>,
-    /// The histories, sorted by public key. The list is empty after the last validator.
+    /// The histories, sorted by public key. The list is empty if the requested page lies beyond the last validator.
     pub histories: Vec<ValidatorHistory>,
 }
 

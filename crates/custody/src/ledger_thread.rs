@@ -87,12 +87,14 @@ struct LedgerThread<S: Store, F> {
     watermarks: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
-    /// The last epoch that a ceremony has set for the key shares. Unlike `expiry`, it can be withdrawn.
+    /// The last epoch in which the key shares may sign, if a ceremony has set one for its handover to new shares. This limit can be
+    /// withdrawn.
     promised_handover: Option<Handover>,
-    /// When the key shares expire: the `Handover` holds the last epoch in which they may sign. Set once there is proof that their cluster
-    /// lock was replaced.
+    /// The permanent limit on the key shares: the last epoch in which they may sign. `None` until there is proof that the cluster lock was
+    /// replaced. The ledger describes any last epoch with a `Handover`.
     expiry: Option<Handover>,
-    /// The validators for which the ledger lacked signatures. The next `fast_forward` reports them to the node, and empties this list.
+    /// The validators for which the ledger was found to be behind: this node had signed more than the ledger recorded. The next
+    /// `fast_forward` reports them to the node, and empties this list.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -181,7 +183,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Asks the ledger for a permit, and remembers the granted items in case the ledger has to be reopened.
+    /// Asks the ledger for a permit. Remembers each validator's highest granted epochs and slot, in case the ledger has to be reopened.
     fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         // Set the slashed validators each time, because a reopened ledger has forgotten them.
@@ -193,16 +195,17 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns the proof that signing requires: that the ledger has already recorded these items. Items that are not recorded, and items of
-    /// slashed validators, are not granted.
+    /// Returns a signing permit, which proves that the ledger has recorded the request's items. The permit leaves out unrecorded items, and
+    /// the items of slashed validators.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
         S::permit_to_sign(ledger, request)
     }
 
-    /// Makes the ledger refuse anything below the epochs and slots that peers have `seen` this node sign. Returns the validators for which
-    /// the ledger was behind.
+    /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
+    ///
+    /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below them.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -213,12 +216,13 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Before writing, note the validators for which the ledger definitely lacks a signature. A failed write may still reach the disk,
-        // and would then hide the gap. `unreported` keeps these validators until a call succeeds and returns them.
-        let lacking = ledger.lacking(&seen);
-        let is_superseded = |earlier: &Behind| lacking.iter().any(|behind| behind.key == earlier.key);
+        // Note the validators that are definitely behind, and do so before the write. A write can fail and still reach the disk. A retry
+        // would then find the ledger up to date, and report nothing. `unreported` keeps these validators until a call succeeds.
+        let definitely_behind = ledger.lacking(&seen);
+        let is_superseded =
+            |earlier: &Behind| definitely_behind.iter().any(|behind| behind.key == earlier.key);
         self.unreported.retain(|earlier| !is_superseded(earlier));
-        self.unreported.extend(lacking);
+        self.unreported.extend(definitely_behind);
         // `reconcile` writes the marks. It returns the validators that are definitely behind, and those that are possibly behind. The first
         // group is already in `unreported`, so add only the second.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
@@ -233,6 +237,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// case the ledger has to be reopened.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        // `expiry` is a permanent last epoch, which a command must not withdraw.
         let reply = match self.expiry {
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
@@ -244,6 +249,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Records the last epoch in which the key shares may sign. A later call can only lower that epoch.
     fn expire(&mut self, requested: Epoch, present: Present) {
         let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
+        // The ledger describes any last epoch with a `Handover`, whether or not a ceremony has set it.
         let expiry = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
         self.expiry = Some(expiry);
         // A failed write is safe: it closes the ledger, and `restore` records the last epoch before the ledger is used again.
@@ -275,14 +281,19 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Opens the ledger's file again, and restores what this process knows.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // A freshly opened ledger attributes all its records to earlier processes, even the records of this process. Peers' reports are
-        // compared with what earlier processes signed, so the extra records could hide a gap. Restore the original attribution.
+        // The ledger remembers what *earlier* processes have signed. If peers have seen more than that, the ledger has lost records. A
+        // reopened ledger would count this process's own records as earlier ones, which could hide such a loss. So `continuing` gives it
+        // the values from before the reopening.
         let continued = reopened.continuing(self.inherited.clone());
+        // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
     }
 
-    /// Writes what this process knows into a reopened ledger, in case an older copy has replaced the file. That is each validator's highest
-    /// signed epochs and slot, and both limits on the key shares: the proven expiry, and the last epoch that a ceremony has set.
+    /// Repairs a reopened ledger, in case an older copy has replaced its file. Writes three things from this process's memory:
+    ///
+    /// - each validator's highest signed epochs and slot;
+    /// - `expiry`, the permanent last epoch of the key shares, which is set once their cluster lock is proven to be replaced;
+    /// - `promised_handover`, the last epoch that a ceremony has set and may still withdraw.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
@@ -306,20 +317,20 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                 validators,
                 "an older copy replaced the slashing ledger while this node was running; the missing records are restored"
             );
-            // The next `fast_forward` reports these validators to the node.
+            // The node learns of these validators with its next request to fast-forward the ledger.
             self.unreported.extend(behind);
         }
         Ok(ledger)
     }
 }
 
-/// Caps the epochs and the slot of `mark` so that they lie at most one epoch in the future.
+/// Caps a peer's report of this node's highest signed epochs and slot, so that they lie at most one epoch in the future.
 ///
-/// The ledger signs nothing below a mark, and never lowers a mark. So a mark far in the future would stop its validator permanently. An
-/// honest node never reports more than a few slots ahead.
+/// The ledger signs nothing below such a `mark`, and never lowers it. So a mark far in the future would stop its validator permanently. An
+/// honest peer never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
-    // `FormerSignatures::by` gives the highest target epoch and slot that can have been signed by a given slot.
+    // These are the highest target epoch and the highest block slot that anyone can have signed when `one_epoch_ahead` is reached.
     let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
     let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
         source: epochs.source.min(limits.last_target()),

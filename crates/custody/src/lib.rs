@@ -8,13 +8,14 @@
 //!
 //!   SigningPermit ──┐  blocks, attestations
 //!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote signer, or a local Keyring
-//!   nothing ────────┘  other messages of duties need no authorization
+//!   (no proof) ─────┘  all other messages of duties
 //!
 //!   keystores, parcels ◄──► NodeShares ◄──► KeyCeremony     its inputs are in a CeremonyJournal, encrypted, until the keys are made
-//!   a ceremony's commands ───► handover                     the ledger promises the last epoch of the old shares
+//!   a ceremony's commands ───► handover                     records in the ledger the last epoch in which the old shares may sign
 //! ```
 //!
-//! **Never here:** a socket or a duty. The slashing rules are in `slashing`, and the arithmetic of signatures is in `bls`.
+//! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the arithmetic of signatures
+//! is in `bls`.
 //!
 //! The crate creates an empty ledger only when its caller asks for one. No error or log line contains a secret. `xtask/src/keys.rs` lists
 //! the files of other crates that see a secret key.

@@ -1,5 +1,5 @@
-//! An opaque container that moves a node's key shares between keystores, ceremonies and parcels. Other crates can pass the container on,
-//! but cannot read the shares.
+//! An opaque container that moves a node's key shares between keystores, ceremonies and encrypted backups (*parcels*). Other crates can
+//! pass the container on, but cannot read the shares.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -27,7 +27,8 @@ impl From<Vec<SecretKey>> for NodeShares {
     }
 }
 
-/// A backup's secret recovery key, which decrypts the parcels that were encrypted for that backup.
+/// The secret recovery key in a backup. It decrypts *parcels*, which are encrypted copies of the node's newer key shares. The field is
+/// `None` if the key's file is damaged.
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {
@@ -37,7 +38,7 @@ impl RecoverySecret {
         (identity.to_public().to_string(), identity.to_string().expose_secret().as_bytes().to_vec().into())
     }
 
-    /// Parses the content of a secret file. Damaged content gives a key that decrypts nothing.
+    /// Parses the file that holds the recovery secret. If the content is damaged, the result holds no key, and so decrypts nothing.
     pub fn parse(content: &[u8]) -> RecoverySecret {
         RecoverySecret(std::str::from_utf8(content).ok().and_then(|text| text.trim().parse().ok()))
     }
@@ -100,8 +101,8 @@ impl NodeShares {
     /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
     /// parsed appendix.
     ///
-    /// [`NodeShares`] hides the secret keys from the caller. A caller could pass too low a `share_count`, which would make the remaining
-    /// shares part of the appendix. So this function never returns the appendix as raw bytes.
+    /// The caller must never see the secret keys. But with too low a `share_count`, the remaining keys would count as the appendix. So the
+    /// appendix is returned only after parsing, which fails because raw keys are not valid JSON.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

@@ -93,10 +93,11 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns the item that the ledger must permit, if the message is a block or an attestation.
+    /// Returns the ledger's entry (*item*) for a block or an attestation. These two are signed only if a permit lists their item. Returns
+    /// `None` for all other messages.
     ///
-    /// A [`Signed::BlockRoot`] needs a permit as a block does, but has no item, and so is never signed. Without the block, nothing proves
-    /// that the slot beside the root is correct.
+    /// A [`Signed::BlockRoot`] deliberately has no item, because its slot cannot be checked without the block. It still counts as a block,
+    /// and so needs a permit. No permit can list it, so it is never signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -112,7 +113,7 @@ impl OrderedMessage {
 /// Everything that a key share signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// A message of a duty, or an exit. Despite its name, [`Signed`] holds only the message and no signature.
+    /// An unsigned message that a running node may be asked to sign, including an exit. [`Signed`] means "what gets signed".
     Duty(Signed),
     /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
     /// root.
@@ -157,14 +158,14 @@ impl SigningOrder {
         SigningOrder { messages: OrderedMessage::all(messages, spec), until }
     }
 
-    /// Creates an order of deposits. Their signing roots need only the genesis fork version.
+    /// Creates a request to sign these deposits. Their signing roots need only the genesis fork version.
     pub fn deposits(deposits: &Consent<DepositMessage>, genesis: Version, until: Instant) -> SigningOrder {
-        let order = |message: &DepositMessage| OrderedMessage {
+        let with_signing_root = |message: &DepositMessage| OrderedMessage {
             key: GroupKey(message.pubkey),
             message: Message::Deposit(*message, genesis),
             signing_root: deposit_root(message, genesis),
         };
-        SigningOrder { messages: deposits.messages().iter().map(order).collect(), until }
+        SigningOrder { messages: deposits.messages().iter().map(with_signing_root).collect(), until }
     }
 
     /// Creates an order of builder registrations. Their signing roots need only the genesis fork version.

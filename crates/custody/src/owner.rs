@@ -49,15 +49,16 @@ impl Custody {
         F: Fn() -> Result<Ledger<S>, E> + Send + 'static,
         E: std::fmt::Display,
     {
-        Custody::of(ledger_thread::spawn(ledger, clock, reopen))
+        Custody::with_ledger_thread(ledger_thread::spawn(ledger, clock, reopen))
     }
 
-    fn of(requests: mpsc::Sender<Message>) -> Custody {
+    /// Builds the custody around the channel to a running ledger thread.
+    fn with_ledger_thread(requests: mpsc::Sender<Message>) -> Custody {
         let state = SharedState { requests, keyring: Arc::default(), spec: Arc::default() };
         let state_for_handle = state.clone();
-        // Each request's future owns a clone of the state, so that the future can outlive the call.
-        let answer_request = move |request| state_for_handle.clone().answer(request).boxed();
-        let handle = CustodyHandle { ask: Arc::new(answer_request), spec: Arc::clone(&state.spec) };
+        // The handle asks by calling this closure. Each request's future owns a clone of the state, so that it can outlive the call.
+        let ask = move |request| state_for_handle.clone().answer(request).boxed();
+        let handle = CustodyHandle { ask: Arc::new(ask), spec: Arc::clone(&state.spec) };
         Custody { state, handle }
     }
 
@@ -72,7 +73,7 @@ impl Custody {
         self.state.keyring.get().map(crate::Signer::validators).unwrap_or_default()
     }
 
-    /// A handle in this process.
+    /// Returns a handle that calls this `Custody` directly. A handle in another process has to send its requests over a socket instead.
     pub fn handle(&self) -> CustodyHandle {
         self.handle.clone()
     }
@@ -161,7 +162,7 @@ impl SharedState {
         tokio::task::spawn_blocking(sign_all).await.ok()
     }
 
-    /// Asks the ledger which of the wanted blocks and attestations it has recorded on disk. Each entry of `wanted` is a message, its
+    /// Returns the blocks and attestations in `wanted` that the ledger has recorded on disk. Each entry of `wanted` is a message, its
     /// signing root, and the validators that are to sign it.
     async fn recorded_items(&self, wanted: &[(ReducedMessage, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
@@ -173,7 +174,8 @@ impl SharedState {
         let mut granted = BTreeSet::new();
         for (duty, items) in by_duty {
             let request = slashing::Request { duty, items };
-            // `PermitToSign` records nothing. It grants exactly the items that the ledger has already recorded and still permits.
+            // This request is only a lookup. It grants the items that the ledger has already recorded and still permits. If the request
+            // fails, the duty's items are left out, and so are not signed.
             if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }
@@ -194,7 +196,8 @@ type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
 /// Signs `root`, the signing root of `message`, for each validator in `keys` that may sign it.
 ///
-/// A block or an attestation must be in `granted`. Any other message must be of a kind that cannot lose stake or move funds.
+/// A block or an attestation must be in `granted`. Any other message must be harmless: signing it cannot get a validator slashed, make it
+/// exit, or move funds.
 fn sign_if_permitted(
     keyring: &Keyring,
     granted: &Granted,
@@ -206,8 +209,10 @@ fn sign_if_permitted(
         Some((_, signable)) => granted.contains(&(*key, signable, root)),
         None => message.is_harmless(),
     };
-    let (hashed, signatures) = keyring.sign_root(root, keys.iter().filter(|key| is_permitted(key)));
-    // `signatures` has one entry for each permitted key, in the order of `keys`. The entry is `None` if the keyring lacks that share.
+    let permitted_keys = keys.iter().filter(|key| is_permitted(key));
+    let (hashed, signatures) = keyring.sign_root(root, permitted_keys);
+    // `signatures` has entries only for the permitted keys, so go through `keys` again and fill in the refusals. An entry is `None` if the
+    // keyring lacks that share.
     let mut signatures = signatures.into_iter();
     let mut results = Vec::with_capacity(keys.len());
     for key in keys {

@@ -54,10 +54,11 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // `permit_again` grants only the items that are already recorded. This store keeps its records on disk, so the filter of validators
-        // lets all granted items through.
+        // `permit_again` grants only the items that are already recorded.
         let recorded = ledger.permit_again(request)?;
-        Ok(SigningPermit::new(&recorded, |_validator| true))
+        // Signing requires a record on disk. All records of this store are on disk, so the permit keeps every validator's items.
+        let keep_validator = true;
+        Ok(SigningPermit::new(&recorded, |_validator| keep_validator))
     }
 }
 
@@ -65,7 +66,7 @@ impl LedgerStore for SqliteStore {
 /// signature.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // Keep the ledger's refusals, but drop every grant, because no record is on disk.
+        // This store has its records only in memory, but signing requires a record on disk. So keep the refusals, and drop every grant.
         let recorded = ledger.permit_again(request)?;
         Ok(SigningPermit::new(&recorded, |_validator| false))
     }

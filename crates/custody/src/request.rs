@@ -50,12 +50,12 @@ pub enum ReducedMessage {
     Attestation(AttestationData),
     /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
-    /// Any other message, as its domain type, epoch and root. This variant is signed only if messages of that domain type cannot lose stake
-    /// or move funds.
+    /// Any other message, as its domain type, epoch and root. It is signed only if a signature of that domain type cannot cause a loss of
+    /// stake or move funds.
     Other(DomainType, Epoch, Root),
 }
 
-/// The signatures of one [`ReducedMessage`] message.
+/// The signatures of one [`ReducedMessage`]. Several validators may sign the same message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
     /// The signing root hashed to the curve, if anything was signed.
@@ -137,8 +137,10 @@ impl ReducedMessage {
         }
     }
 
-    /// Whether the message may be signed without a record in the ledger. The match lists every domain, so that a new domain forces a
-    /// decision here.
+    /// Whether the message may be signed without further checks. Blocks and attestations need a record in the ledger. Exits, deposits,
+    /// registrations and changes of withdrawal credentials affect the stake or the fees.
+    ///
+    /// The match lists every domain, so that a new domain forces a decision here.
     pub(crate) fn is_harmless(&self) -> bool {
         use DomainType::*;
         let ReducedMessage::Other(purpose, ..) = self else { return false };

@@ -34,7 +34,8 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// Fails if a keystore cannot be opened. Also fails if a validator's share is missing while some keystore does not belong to the lock.
+    /// A keystore cannot be opened. A missing share alone is no error, and neither is a keystore that the lock does not list. But if both
+    /// occur, that keystore is reported as the likely cause of the missing share.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;
@@ -117,7 +118,8 @@ impl ShareDirectory<'_> {
                         keyrings.entry(index).or_insert_with(|| Keyring::new(&share_keys(lock, index)));
                     keyring.add(secret)?;
                 }
-                // In this function, only a keystore with a validator's whole key gives `Error::InFile`.
+                // A whole key is fatal. `not_a_share_error` and `share_of` report a whole key as `Error::InFile`, and no other error here
+                // has that variant.
                 Err(whole_key @ Error::InFile { .. }) => return Err(whole_key),
                 Err(error) => problems.push(error.to_string()),
             }
@@ -126,7 +128,7 @@ impl ShareDirectory<'_> {
     }
 }
 
-/// Returns each validator of the lock, with the public key of its share number `index`.
+/// Returns a pair for each validator of the lock: the validator's public key, and the public key of the share with this `index`.
 pub fn share_keys(lock: &Lock, index: ShareIndex) -> Vec<(GroupKey, ShareKey)> {
     let of_node = |validator: &cluster::Validator| {
         Some((validator.group_key, *validator.shares.get(usize::from(index.number()) - 1)?))

@@ -118,7 +118,7 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// This release of Phalanx cannot ask a remote signer to sign this kind of message.
+    /// This release of Phalanx cannot ask a remote signer to sign this kind of message. The operator has to update Phalanx, not the signer.
     #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
     NoRequest {
         /// The signer's URL.

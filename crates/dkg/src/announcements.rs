@@ -1,12 +1,15 @@
 //! Announcements are the ceremony's consistent broadcast. An operator sends one message to all peers, and a peer accepts the message only
 //! if every operator has signed (*endorsed*) it.
 //!
-//! In the diagram, capitalised names are the ceremony's inputs and outputs.
+//! Our own announcement takes four steps:
 //!
-//! ```text
-//!  ours     Encode ─► Encoded ─► AskEndorsement to each ─► Endorsement of each ─► Announce to each
-//!  theirs   Endorse ─► we sign, unless we have signed a different one ─► Announced ─► we check and accept it
-//! ```
+//! 1. The ceremony asks its caller to serialize the announcement (output `Encode`), and gets the bytes back (input `Encoded`).
+//! 2. The ceremony asks each peer to sign (output `AskEndorsement`).
+//! 3. Each peer returns its signature (input `Endorsement`).
+//! 4. The ceremony sends the announcement with all signatures to each peer (output `Announce`).
+//!
+//! A peer's announcement arrives twice. First we are asked to sign it (input `Endorse`). Later it comes with all signatures (input
+//! `Announced`), and we check and accept it.
 //!
 //! An operator endorses only one announcement per peer and topic, so two different announcements cannot both collect all signatures. A peer
 //! therefore cannot tell different things to different operators.

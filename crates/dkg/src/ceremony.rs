@@ -22,8 +22,10 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output is one of the last outputs of a finished or failed ceremony. After a restarted node has replayed its journal, it must
-/// carry out the final outputs. It drops all other outputs of the replay.
+/// Whether the output belongs to the end of a ceremony, whether it has finished or failed.
+///
+/// A restarted node replays its journal, and carries out only these outputs of the replay. [`Ceremony::resume`] recreates any other output
+/// that is still due.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -36,8 +38,8 @@ pub fn is_final_output(output: &Output) -> bool {
 /// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. Write each input to a journal first, so that a
 ///    restarted node cannot contradict what it has sent.
 /// 3. Carry out the outputs. If an output needs a response, its documentation names the input. Respond to [`Output::Encode`] at once; that
-///    response needs no entry in the journal. Pass [`Input::HandoverPromised`] and [`Input::Stored`] only when the promise or the result
-///    is on disk.
+///    response needs no entry in the journal. Pass [`Input::HandoverPromised`] only when the old shares' last epoch is on disk, and
+///    [`Input::Stored`] only when the result is on disk.
 /// 4. Decide how long to wait. The ceremony has no timeouts, and [`waiting`](Ceremony::waiting) names the missing operators. Once
 ///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
 ///    and need this node to finish.
@@ -45,12 +47,12 @@ pub fn is_final_output(output: &Output) -> bool {
 /// After a crash, create the ceremony with the same plan and seed. Replay the journal and then [`Input::Restarted`], and collect the
 /// outputs without carrying them out. [`resume`](Ceremony::resume) reduces that list to the outputs that are still due. Carry those out.
 ///
-/// # What the ceremony promises
+/// # What the ceremony guarantees
 ///
 /// - The same plan, seed and inputs lead to the same state and outputs.
 /// - The work of a stage begins only when all operators have reached the stage.
-/// - [`Output::Store`] has a lock that all shares and all nodes of that lock have signed. From then on no message of a peer makes the
-///   ceremony fail. An operator that leaves the cluster stores nothing.
+/// - The lock in [`Output::Store`] is signed by all of its key shares and all of its nodes. From then on, no message of a peer makes
+///   the ceremony fail. An operator that leaves the cluster stores nothing.
 /// - No step has outputs after [`Output::Finished`] or [`Output::Failed`].
 #[derive(Debug)]
 pub struct Ceremony {
@@ -116,16 +118,16 @@ impl Ceremony {
     /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
     /// that are still due.
     ///
-    /// Keeps the outputs that end the ceremony, and repeats each request that the caller has not answered yet. Messages for peers are
-    /// dropped, because the ceremony resends them when a peer reconnects.
+    /// Of the replayed outputs, only the final ones are kept (see [`is_final_output`]). Each unanswered request to the caller is then added
+    /// again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
-        // Always report the *step*, which is the current stage's number on the wire. A peer may be waiting for that report, even if this
-        // node has finished.
+        // Always tell the peers which stage this node has reached. A peer may be waiting for that report, even if this node has finished.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
         }
+        // A draft is an announcement that the caller has not encoded yet.
         out.extend(self.announcements.drafts().cloned().map(Output::Encode));
         self.handover.resume(out);
         if self.stage == Stage::Lock && self.has_stage_begun {
@@ -167,8 +169,8 @@ impl Ceremony {
 
     /// Whether this node has signed the lock, so that another operator may already have a complete lock.
     ///
-    /// The lock does not need the signature of a node that is leaving the cluster. Such a node counts as having signed once it reaches
-    /// [`Stage::NodeSignatures`].
+    /// A node that is leaving the cluster does not sign the lock, so the others can complete the lock without it. Such a node therefore
+    /// counts as having signed once it reaches [`Stage::NodeSignatures`].
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -222,12 +224,14 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may need only this node to finish.
+            // Once this node has signed the lock, it continues even if a peer gives up. A third operator may lack nothing but this node's
+            // messages to finish.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
             Input::HandoverPromised => {
-                // This node has delayed signing the lock until the promise is on disk. Ignore a confirmation that was not awaited.
+                // The ledger has stored the old shares' last epoch, so this node may now sign the lock. Ignore this input if the node was
+                // not waiting for it.
                 if self.handover.epoch_to_promise(&self.plan).is_some() {
                     self.handover.mark_promised();
                     self.sign(out);
@@ -313,10 +317,10 @@ impl Ceremony {
         if self.is_leaving() {
             return Vec::new();
         }
-        // Report the object that lacks the most signers. That list is empty only if every object has all signatures.
+        // Each object has its own list of missing signers. Return the longest list, which is empty only if nothing is missing at all.
         let objects = self.objects_to_sign();
-        let missing = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
-        missing.max_by_key(Vec::len).unwrap_or_default()
+        let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
+        missing_per_object.max_by_key(Vec::len).unwrap_or_default()
     }
 
     /// Returns the objects that the key shares sign in the current stage.

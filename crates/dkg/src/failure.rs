@@ -30,7 +30,8 @@ impl Failure {
 /// The cause of a failure. Each error message is printed after the culprits' names, so "it" in a message means the culprit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
-    /// The operator asked for endorsements of two different announcements of one topic.
+    /// The operator asked for endorsements of two different announcements of one topic. It has either lied or lost its journal. In both
+    /// cases, all operators have to start over.
     #[error(
         "it announces different {0} than before: it lies, or it restarted without its journal; then all operators have to start over"
     )]
@@ -41,7 +42,8 @@ pub enum Cause {
     /// An announcement without the signatures of all operators.
     #[error("it announces {0} that not all operators have endorsed")]
     NotEndorsed(Topic),
-    /// An announcement that this node does not remember endorsing. It may stem from an earlier attempt at the same ceremony.
+    /// An announcement that this node does not remember endorsing. Either the sender lies, or this node has lost the journal of an earlier
+    /// attempt. In both cases, all operators have to start over.
     #[error(
         "it announces {0} of an earlier attempt: it lies, or this node restarted without its journal; then all operators \
          have to start over"
@@ -61,7 +63,7 @@ pub enum Cause {
     /// A wrong proof of knowledge of the committed secret.
     #[error("its proof for its commitment for validator {0} is wrong")]
     Proof(u32),
-    /// The share that the dealer sent us for this validator does not match the dealer's commitment.
+    /// The dealer has sent us a share that does not match the dealer's commitment. The field is the validator's position.
     #[error("its share for us of validator {0} does not match its commitment")]
     Share(u32),
     /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
@@ -82,8 +84,9 @@ pub enum Cause {
     /// A message without a valid signature by the operator's key for the ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
-    /// The operator has sent a message that its role does not allow. For example, the message claims a different sender, names an operator
-    /// that does not take part, or is one message too many.
+    /// The operator has sent a message that it may not send. The name and the error text describe the usual case: the message claims a
+    /// different sender, or names an operator that does not take part. This cause also covers a message that the operator's role does not
+    /// allow, and a surplus message.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.
@@ -92,7 +95,8 @@ pub enum Cause {
     /// In a resharing, the dealer distributed a secret other than its old key share.
     #[error("it distributes something else than its old share of validator {0}")]
     OldShare(u32),
-    /// At least a threshold of members complained about a dealer, so at least one complaint is honest.
+    /// A dealer has withheld valid shares of this validator. At least a threshold of members have complained about the dealer, so at least
+    /// one complaint is honest. In the error text, "it" is the dealer.
     #[error(
         "so many operators did not get their share of validator {0} from it that not all of them can lie"
     )]
@@ -100,8 +104,8 @@ pub enum Cause {
     /// The share that a dealer revealed after a complaint is wrong, too.
     #[error("after a complaint it revealed a share of validator {0} that does not match its commitment")]
     Justification(u32),
-    /// The operator's public key share does not match our commitments. Either the operator lied, or a dealer sent different commitments to
-    /// the operator and to us.
+    /// The operator's public key share does not match the commitments that this node received from the dealers. Either the operator lied,
+    /// or a dealer sent different commitments to the operator and to us.
     #[error("the keys of operator {}'s shares do not follow from the commitments that this node received", .0.0)]
     ShareKeys(PeerIndex),
     /// A dealer (the first field) has not answered the complaint of a member (the second field). Either the dealer withheld the share, or

@@ -28,7 +28,8 @@ pub(crate) struct Frost {
     polynomials: Vec<Polynomial>,
     commitments: PerOperator<Vec<Commitment>>,
     shares: PerOperator<Vec<SecretKey>>,
-    /// The keys that each operator announced.
+    /// The public keys that each operator claims to have computed. They are unverified until `is_agreed` compares them with our own
+    /// results.
     claims: PerOperator<Vec<FrostKey>>,
     computed: Vec<Keys>,
 }
@@ -156,10 +157,11 @@ impl Frost {
         if self.computed.is_empty() || is_claim_missing {
             return Ok(false);
         }
-        for (member, claims) in self.claims.iter() {
-            for (keys, claim) in self.computed.iter().zip(claims) {
-                if keys.claim(claim.validator, member) != *claim {
-                    return Err(Failure::by(member, Cause::Keys(claim.validator)));
+        for (member, announced_keys) in self.claims.iter() {
+            for (computed, announced) in self.computed.iter().zip(announced_keys) {
+                let expected = computed.claim(announced.validator, member);
+                if expected != *announced {
+                    return Err(Failure::by(member, Cause::Keys(announced.validator)));
                 }
             }
         }

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! 1. Each old operator announces the latest epoch in which its shares may have signed (SignedUpTo).
-//! 2. Every operator skips the f highest announced epochs, which may be lies. The next highest plus NOTICE_EPOCHS is the last epoch.
+//! 2. Up to f operators may lie, so every operator discards the f highest of these epochs. It adds NOTICE_EPOCHS to the highest
+//!    remaining epoch. The result is the last epoch of the old shares.
 //! 3. Each old operator's ledger promises to sign nothing after the last epoch (PromiseHandover).
 //! 4. Only then does the operator sign the new lock.
 //! ```
@@ -47,10 +48,11 @@ impl HandoverAgreement {
         }
     }
 
-    /// Returns the announcement of our last signed epoch. Returns `None` if our ledger has not answered yet, or if we have already
-    /// announced the epoch.
+    /// Returns the announcement of the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not answered
+    /// yet, or if we have already announced that epoch.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
-        // A node reports its last signed epoch only once. With two different reports, peers could compute different last epochs.
+        // The peers compute the old shares' expiry from these reports. A second, different report could make them disagree, so report only
+        // once.
         if self.signed_up_to.of(plan.me()).is_some() {
             return None;
         }
@@ -70,7 +72,7 @@ impl HandoverAgreement {
         // In a resharing, the dealers are the holders of old shares.
         let may_report = plan.has_handover() && plan.is_dealer(from);
         if !may_report {
-            // This cause covers any message that the sender's role does not allow.
+            // `Cause::OperatorIndex` is the general cause for a message that the sender may not send.
             return Err(Cause::OperatorIndex);
         }
         self.signed_up_to.insert_if_absent(from, (epoch, session));
@@ -92,12 +94,14 @@ impl HandoverAgreement {
         if plan.has_handover() { self.signed_up_to.missing(plan.dealers()) } else { Vec::new() }
     }
 
-    /// Returns the last epoch of the old shares, once all reports have arrived. All operators compute the same epoch.
+    /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
+    /// All operators compute the same result.
     ///
-    /// At most f operators may lie. The result is `NOTICE_EPOCHS` after the highest epoch that at least f + 1 operators have reached. One
-    /// of these operators is honest, so liars cannot postpone the last epoch.
+    /// At most f operators may lie. So the f highest reports are discarded, and the result is the highest remaining report plus
+    /// `NOTICE_EPOCHS`. An honest operator has reported at least that much, so liars cannot postpone the result.
     ///
-    /// Liars could make the epoch too low. An honest ledger that has signed after that epoch then refuses it, and the ceremony fails.
+    /// Liars could make the result too early. An honest ledger that has already signed in a later epoch then refuses the result, and the
+    /// ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
@@ -110,8 +114,10 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the old shares' last epoch if our ledger has yet to record it. This node must not sign the new lock before that record
-    /// exists. Returns `None` if this node has no old shares, which means that it is no dealer.
+    /// Returns the old shares' last epoch, if our ledger has yet to *promise* it: to record that the shares sign nothing later. This node
+    /// must not sign the new lock before that record exists.
+    ///
+    /// Only dealers have old shares, so any other node gets `None`.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
         if self.is_promised || !plan.is_dealer(plan.me()) {
             return None;
@@ -131,7 +137,7 @@ impl HandoverAgreement {
     /// Returns the failure for a handover that comes too late: the old shares have already signed in the epoch `signed`, which is after the
     /// agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
-        // This failure is the ledger's answer to an agreed last epoch. So that epoch is known here, and the fallback is never used.
+        // The ledger can only refuse a last epoch that has been agreed. The fallback to epoch 0 is therefore never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }

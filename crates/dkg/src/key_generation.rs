@@ -18,14 +18,13 @@ pub(crate) enum KeyGeneration {
 impl KeyGeneration {
     /// Selects the algorithm. New shares of existing keys always use Pedersen. New keys use the algorithm that the definition names.
     ///
-    /// There is one exception: when Phalanx nodes alone add validators, they use FROST. The reason is that Charon's variant of Pedersen
-    /// lets a few colluding operators choose and learn a new key.
+    /// The exception is a running cluster that adds validators, if all its nodes are known to run Phalanx. Such a cluster always uses
+    /// FROST, because Charon's variant of Pedersen lets a few colluding operators choose and learn a new key.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
-        // The exception is the second condition. `is_phalanx_only` is false for a new cluster, so it matters only when validators are
-        // added.
-        let definition_needs_pedersen =
-            plan.definition.dkg_algorithm == "pedersen" && !plan.is_phalanx_only();
-        if plan.is_reshare() || definition_needs_pedersen {
+        let definition_names_pedersen = plan.definition.dkg_algorithm == "pedersen";
+        // The plan of a new cluster does not know which clients the operators run. So a new cluster always follows its definition.
+        let may_include_charon = !plan.is_phalanx_only();
+        if plan.is_reshare() || (definition_names_pedersen && may_include_charon) {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
         } else {
             KeyGeneration::Frost(Frost::new(plan))

@@ -103,7 +103,7 @@ pub struct EncodedAnnouncement {
     pub wire: Arc<[u8]>,
 }
 
-/// An announcement with the signatures of all operators, by ascending operator.
+/// An announcement with the signatures of all operators, ordered by the operators' indices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
     /// The announcement.

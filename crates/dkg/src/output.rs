@@ -11,7 +11,7 @@ use crate::{
     Announcement, EncodedAnnouncement, EndorsedAnnouncement, Failure, PedersenMessage, Share, SignatureSet,
 };
 
-/// Identifies a request in its response.
+/// The ID of a request. The response repeats this ID, so that it can be matched with the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
@@ -25,7 +25,7 @@ pub enum Output {
     Encode(Announcement),
     /// Request a peer's endorsement of this node's announcement.
     AskEndorsement {
-        /// The peer.
+        /// The peer that is asked to endorse.
         of: PeerIndex,
         /// The announcement.
         announcement: EncodedAnnouncement,

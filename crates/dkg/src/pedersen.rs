@@ -48,8 +48,8 @@ pub(crate) struct Pedersen {
     current: Range<usize>,
     /// The range of `instances` in the previous batch. A slower peer may still be working on that batch.
     previous: Range<usize>,
-    /// Messages that arrived before we knew all ephemeral keys. Validators are processed in batches. For each validator of the first batch,
-    /// a peer may send two early messages: its deals and its responses.
+    /// Messages that arrived before we knew all ephemeral keys. The queue is bounded: a peer may send only its deals and its responses for
+    /// the first batch of validators.
     early_messages: Vec<(PeerIndex, PedersenMessage)>,
     share_keys: BTreeMap<PeerIndex, ShareKeys>,
     generated: Vec<Keys>,
@@ -60,7 +60,7 @@ pub(crate) struct Pedersen {
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
     /// How many times the peer has announced that it receives no share. A leaving peer announces this once per validator.
-    no_share_count: usize,
+    empty_count: usize,
 }
 
 impl Pedersen {
@@ -117,11 +117,12 @@ impl Pedersen {
         message: PedersenMessage,
     ) -> Result<(), Cause> {
         if let PedersenMessage::ShareKey(key) = message {
-            self.share_keys.entry(from).or_default().take(key, plan.validators() as usize);
+            let announced = self.share_keys.entry(from).or_default();
+            announced.record(key, plan.validators() as usize);
             return Ok(());
         }
         // A valid message has at most one entry per operator. The cluster may grow or shrink, so allow the larger of the two sizes. A
-        // longer message must name operators that do not take part.
+        // longer message must contain an invalid operator index.
         let max_entries = plan.members().len().max(plan.operators().into());
         if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
@@ -141,11 +142,14 @@ impl Pedersen {
         if is_duplicate {
             return Ok(());
         }
-        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses. Treat a further
-        // message as forbidden, and fail. Dropping it and relying on a resend would be wrong: the journal records only the first copy, so a
-        // replay of the journal would lose the message for good.
+        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses. A further message
+        // fails the ceremony.
+        //
+        // It would be wrong to drop the message and wait for a resend. The journal records only a message's first copy. After a crash, the
+        // replay would drop that copy again, and the resent copy would be missing.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
+            // `Cause::OperatorIndex` is the general cause for a message that the sender may not send.
             return Err(Cause::OperatorIndex);
         }
         self.early_messages.push((from, message));
@@ -160,11 +164,12 @@ impl Pedersen {
         out: &mut Vec<Output>,
     ) -> Result<bool, Failure> {
         if self.ceremony_keys.is_none() {
-            let has_all_ephemeral_keys = self.begin_instances(plan)?;
-            if !has_all_ephemeral_keys {
+            let have_instances_begun = self.begin_instances(plan)?;
+            if !have_instances_begun {
                 return Ok(false);
             }
         }
+        // `begin_instances` has set `ceremony_keys`, because every operator has announced its ephemeral key.
         let ceremony_keys = self.ceremony_keys.as_ref().expect("known since all announced theirs");
         loop {
             for instance in &mut self.instances[self.current.clone()] {
@@ -198,8 +203,8 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. Resends as few as possible, because Charon mistakes a duplicate for a
-    /// new message.
+    /// Resends the messages that a reconnected peer may have missed. These always include the current batch. The previous batch is resent
+    /// only if the peer may need it, because Charon mistakes a duplicate for a new message.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -239,10 +244,12 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        // All ephemeral keys are known, including this node's key. So this node has drawn its ephemeral secret.
+        // The ephemeral keys are complete, so ours is among them. This node has therefore drawn its ephemeral secret.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
-        for (from, message) in std::mem::take(&mut self.early_messages) {
+        // Handle the messages that were queued while a key was missing.
+        let queued_messages = std::mem::take(&mut self.early_messages);
+        for (from, message) in queued_messages {
             self.take(plan, from, message).map_err(|why| Failure::by(from, why))?;
         }
         Ok(true)
@@ -265,7 +272,7 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // If a member has announced enough keys, none is missing. Its keys then differ from the keys that we computed.
+            // An expected key is absent. If the member has nevertheless announced enough keys, then one of its keys must be wrong.
             let has_announced_enough = announced.keys.len() >= self.current.end;
             if has_announced_enough && plan.share_of(peer).is_some() {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::ShareKeys(peer) });
@@ -285,10 +292,11 @@ impl Pedersen {
         position: usize,
     ) -> bool {
         let Some(share) = plan.share_of(peer) else {
-            // The peer is leaving, and sends one empty announcement per validator, in order. So the count shows whether the announcement
-            // for `position` has arrived. Charon would confuse our next deals with that announcement if we did not wait for it. Phalanx
-            // nodes need no such wait.
-            return announced.no_share_count > position || plan.is_phalanx_only();
+            // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
+            let has_arrived = announced.empty_count > position;
+            // If we sent our next deals before that announcement, a Charon node would confuse the two messages. So we wait for the
+            // announcement, unless all nodes run Phalanx.
+            return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {
             Some(keys) => {
@@ -302,14 +310,14 @@ impl Pedersen {
 }
 
 impl ShareKeys {
-    /// Records an announced public key share, or counts an announcement without a share. Keeps at most `validators` keys, so that a peer
-    /// cannot exhaust our memory.
-    fn take(&mut self, key: Option<[u8; 48]>, validators: usize) {
+    /// Records a peer's announcement of a public key share. An operator that is leaving has no share and sends `None`, which is only
+    /// counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
+    fn record(&mut self, key: Option<[u8; 48]>, max_keys: usize) {
         let Some(share_key) = key else {
-            self.no_share_count += 1;
+            self.empty_count += 1;
             return;
         };
-        if self.keys.len() < validators {
+        if self.keys.len() < max_keys {
             self.keys.insert(share_key);
         }
     }

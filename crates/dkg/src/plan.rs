@@ -74,12 +74,12 @@ impl Plan {
         Ok(Plan { definition, network, key, me, nodes, members, threshold, purpose: Purpose::NewCluster })
     }
 
-    /// Returns this node's position among the operators of the current definition.
+    /// Returns this node's index in the ceremony, counted from 0. The wire format counts from 1.
     ///
-    /// A joining operator comes after the existing operators, or takes the position of the operator that it replaces.
+    /// An existing operator keeps its position in the current definition. A joining operator comes after the existing operators, or takes
+    /// the position of the operator that it replaces.
     ///
-    /// The node's number on the wire is this position plus one. The node's share number in the new lock can differ from that number,
-    /// because the shares are renumbered when operators leave.
+    /// The index does not give the node's share number in the new lock, because the shares are renumbered when operators leave.
     pub fn me(&self) -> PeerIndex {
         self.me
     }
@@ -89,7 +89,7 @@ impl Plan {
         self.nodes.len() as u8
     }
 
-    /// Returns the operators that take part, in ascending order. The numbers have gaps where an operator is absent.
+    /// Returns the indices of the operators that take part, in ascending order. The index of an absent operator is skipped.
     pub fn participants(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.nodes.keys().copied()
     }
@@ -144,7 +144,7 @@ impl Plan {
         self.is_reshare() && self.is_phalanx_only()
     }
 
-    /// Whether all participants are known to run Phalanx, and not Charon. The plan of a new cluster has no such knowledge.
+    /// Whether all participants are known to run Phalanx, and not Charon. Always false for a new cluster, whose clients are unknown.
     pub(crate) fn is_phalanx_only(&self) -> bool {
         match &self.purpose {
             Purpose::NewCluster => false,

@@ -39,22 +39,25 @@ impl Signatures {
     ) {
         let Some(share) = plan.share_of(plan.me()) else { return };
         let (hashed, own_signatures) = hash_and_sign(keys, roots);
-        let mut signatures = Vec::new();
+        // `for_peers` is sent, and the wire format sorts it by public key. `own_partials` stays here, in the order of `keys`.
+        let mut for_peers = Vec::new();
         let mut own_partials = Vec::new();
         for (validator, signature) in keys.iter().zip(own_signatures) {
-            signatures.push((validator.group_key(), signature.to_bytes()));
+            for_peers.push((validator.group_key(), signature.to_bytes()));
             own_partials.push(PartialSignature::new(share, signature));
         }
-        signatures.sort_unstable_by_key(|(key, _)| *key);
+        for_peers.sort_unstable_by_key(|(key, _)| *key);
         self.decoded_sets.insert((object, plan.me()), own_partials);
         self.hashed.insert(object, hashed);
-        let set = Arc::new(SignatureSet { object, signatures });
+        let set = Arc::new(SignatureSet { object, signatures: for_peers });
         out.extend(plan.others().map(|to| Output::Signatures { to, set: Arc::clone(&set) }));
         self.sets.entry(object).or_default().insert_if_absent(plan.me(), set);
     }
 
-    /// Stores a peer's signatures. If we have already signed and the peer [`is_in_quorum`], also decodes them now, while the ceremony is
-    /// waiting for other peers anyway.
+    /// Stores a peer's signatures.
+    ///
+    /// The signatures of `threshold` operators have to be decompressed, which is slow (see [`is_in_quorum`]). Once this node has signed, it
+    /// only waits for its peers. So it uses that time, and decompresses such signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -163,7 +166,7 @@ impl Signatures {
         keys: &[Keys],
     ) -> Result<Vec<Vec<PartialSignature>>, Failure> {
         let sets = self.sets.get(&object).into_iter().flat_map(PerOperator::iter);
-        // The quorum consists of exactly `threshold` operators. Their signatures are decoded first.
+        // First decompress the signatures of `threshold` operators, the quorum. Some of them were decoded when they arrived.
         let (quorum, others): (Vec<_>, Vec<_>) = sets.partition(|(from, _)| is_in_quorum(plan, *from));
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
@@ -177,10 +180,12 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // The quorum's signatures determine all other valid signatures. Interpolating those is faster than decompressing them.
+        // Decode the remaining operators' signatures with a shortcut. The quorum's signatures determine what each of them must be.
+        // `decode_set` computes that value and compares it with the received bytes, which is faster than decompressing the bytes.
+        let quorum_partials = Some(partials.as_slice());
         let other_results: Vec<_> = others
             .into_iter()
-            .map(|(from, set)| decode_set(plan, keys, (from, set), Some(&partials)))
+            .map(|(from, set)| decode_set(plan, keys, (from, set), quorum_partials))
             .collect();
         for result in other_results {
             match result {
@@ -207,8 +212,8 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 /// Whether the operator is in *our quorum*. That quorum consists of `threshold` operators with consecutive share numbers, and includes this
 /// node.
 ///
-/// The other operators' signatures are interpolated from the quorum's signatures, and compared with the received bytes. That is faster than
-/// decompressing them. With consecutive share numbers, the interpolation needs no division.
+/// Only the quorum's signatures are decompressed. A signature from outside the quorum is interpolated from them, and compared with the
+/// received bytes, which is faster. With consecutive share numbers, the interpolation needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
@@ -235,13 +240,15 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 
 /// Decodes an operator's partial signatures, and returns them in the order of `keys`.
 ///
-/// Fails if the set names other validators or has an invalid point. `quorum` may hold one list per validator, with the decoded signatures
-/// of `threshold` other operators. The expected signatures can then be interpolated, which is faster than decompressing them.
+/// Fails if the set names other validators or has an invalid point.
+///
+/// `known_partials` enables a shortcut. It has one list per validator, with the decoded signatures of `threshold` other operators. This
+/// operator's signatures are then interpolated from those lists and compared with the bytes, which is faster than decompressing.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],
     (from, set): (PeerIndex, &SignatureSet),
-    quorum: Option<&[Vec<PartialSignature>]>,
+    known_partials: Option<&[Vec<PartialSignature>]>,
 ) -> Result<Vec<PartialSignature>, Failure> {
     let refused = || Failure::by(from, Cause::Signatures(set.object));
     let share = plan.share_of(from).ok_or_else(refused)?;
@@ -259,8 +266,8 @@ fn decode_set(
         by_position.insert(*position, signature);
     }
     let signatures: Vec<&[u8; 96]> = by_position.into_values().collect();
-    let partials = match quorum {
-        Some(quorum) => decode_with_quorums(share, &signatures, quorum),
+    let partials = match known_partials {
+        Some(known) => decode_with_quorums(share, &signatures, known),
         None => signatures.iter().map(|signature| PartialSignature::from_bytes(share, signature)).collect(),
     };
     partials.into_iter().collect::<Result<_, _>>().map_err(|_| refused())

@@ -72,19 +72,20 @@ pub(crate) fn tasks(
     let context = Arc::new(context);
     let recovery_context = Arc::clone(&context);
     // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
-    let recovery =
+    let opened_recovery =
         async move { Arc::new(block_in_place(|| RecoveryProtocol::open(recovery_context))) }.shared();
     [
         (
+            // This task runs the node lifecycle, which decides when to restart, to switch to a new cluster lock, or to stop.
             "the task of the node's life",
-            recovery.clone().then(|recovery| lifecycle::run(recovery, brake, engine)).boxed(),
+            opened_recovery.clone().then(|protocol| lifecycle::run(protocol, brake, engine)).boxed(),
         ),
-        ("the task that follows suggested changes", recovery.clone().then(follow_suggestions).boxed()),
+        ("the task that follows suggested changes", opened_recovery.clone().then(follow_suggestions).boxed()),
         (
             // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares. `recovery::run` returns if its host
-            // cannot start. The task must not end even then, so it waits forever.
+            // cannot start. That failure must not stop the node, so the task then waits forever instead of ending.
             "the task that exchanges ends and parcels",
-            recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
+            opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
         ("the task that serves invitations", invitations::serve(context).map(|never| match never {}).boxed()),
     ]
@@ -155,8 +156,8 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // The sweep drops old suggestions. A node that was offline may only just have learned that an old suggestion released exits. So
-        // record the exits first.
+        // The node keeps a record of the signed exits that suggestions have handed out. Update that record before `sweep` deletes old
+        // suggestions. A node that was offline may only just have learned of such a suggestion.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -245,9 +246,9 @@ impl Changes<'_> {
 
     /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
-        // The sandbox hides the key shares, which a ceremony needs. The node lifecycle first restarts the node outside the sandbox.
-        // `open` is the reason why the node runs outside the sandbox.
-        let is_sandboxed = self.recovery.context.open.is_none();
+        // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
+        let unconfined_reason = &self.recovery.context.open;
+        let is_sandboxed = unconfined_reason.is_none();
         if is_sandboxed {
             return Ok(());
         }

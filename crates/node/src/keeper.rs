@@ -2,14 +2,14 @@
 //! answers the requests of the node, which runs the network code (docs/protocol/keeper.md).
 //!
 //! ```text
-//!   phalanx run ── Keeper ◄── link: requests ──── the node: libp2p, HTTP, the engine, the identity key
-//!                  files  ◄── confinement::serve ──┘
+//!   phalanx run ── Keeper ◄────── requests ────────────── the node: libp2p, HTTP, the engine, the identity key
+//!                  file broker ◄── asks to open files ──────┘
 //! ```
 //!
 //! The node normally runs in a confined child process. If the node cannot be confined, it runs in the keeper's own process.
 //!
-//! The keeper trusts only its own clock, and the files that a confined node cannot write. The keeper does not trust signatures of identity
-//! keys, because an intruder in a node has that node's identity key.
+//! The keeper trusts only two things: its own clock, and the files that a confined node cannot write. A message is not trusted just because
+//! an identity key has signed it. An intruder in a node has that node's identity key.
 //!
 //! The keeper never connects to a peer or a beacon node.
 
@@ -57,8 +57,9 @@ pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// This token is cancelled to signal success: the node has read its files and bound its ports. If another process uses the ledger, this
-    /// start is going to fail, so the token is not cancelled.
+    /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
+    ///
+    /// The signal is withheld if another process uses the ledger, because the node will then fail to open the ledger.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -115,6 +116,7 @@ impl Keeper {
                 let (custody, _) = self.opened()?;
                 Ok(Answer::Custody(custody.answer(custody_request).await))
             }
+            // `Prepare` asks the keeper to read its files. `Prepared` reports that the node has bound its ports.
             Request::Prepare(PreloadedFiles(preloaded)) => done(block_in_place(|| self.prepare(preloaded))),
             Request::Prepared => {
                 self.signal_prepared();
@@ -122,7 +124,7 @@ impl Keeper {
             }
             Request::DecryptAhead => {
                 block_in_place(|| {
-                    if let Some((_, Some(keystores))) = &*self.awaiting_open.lock() {
+                    if let Some((_lock, Some(keystores))) = &*self.awaiting_open.lock() {
                         keystores.decrypt_ahead();
                     }
                 });
@@ -144,6 +146,7 @@ impl Keeper {
                 let _guard = self.sealing.lock().await;
                 block_in_place(|| self.seal(&recipients)).map(Answer::Parcel)
             }
+            // Delete the key shares of former cluster locks.
             Request::DeleteFormer => done(block_in_place(|| self.delete_former())),
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
@@ -151,8 +154,9 @@ impl Keeper {
                 Ok(lock_rotation::leave(&self.config.replaced_paths(), &lock, &member.key.public_key())?)
             })),
             Request::Usage => {
-                let cpu_time =
-                    telemetry::usage::Usage::alone(std::process::id()).unwrap_or_default().processor;
+                // Measure only the keeper's process, without the node's.
+                let keeper_usage = telemetry::usage::Usage::alone(std::process::id()).unwrap_or_default();
+                let cpu_time = keeper_usage.processor;
                 let logged_since_last_request = self.config.log_counters.take_news();
                 Ok(Answer::Usage { processor: cpu_time, logged: logged_since_last_request })
             }
@@ -177,8 +181,8 @@ impl Keeper {
         }
     }
 
-    /// Tells the code that started the node that the node is prepared. If another process uses the ledger, this start is going to fail, so
-    /// there is no signal.
+    /// Signals that the node has read its files and bound its ports. Sends no signal if another process uses the ledger, because the node
+    /// will then fail to open the ledger.
     fn signal_prepared(&self) {
         let is_ledger_ours = self.opened.get().is_some();
         let is_used_by_other = !is_ledger_ours && custody::SqliteStore::is_in_use(self.config.data.ledger());
@@ -193,9 +197,13 @@ impl Keeper {
     async fn await_decryption_progress(&self, last_seen: Option<Decryption>) -> Result<Answer, Error> {
         let mut decryption = self.decryption.subscribe();
         let (custody, _) = self.opened()?;
-        let changed =
-            decryption.wait_for(|progress| Some(*progress) != last_seen).await.map(|progress| *progress);
-        Ok(Answer::Shares(changed.unwrap_or_default(), custody.validators()))
+        // `wait_for` fails only if the sender is dropped, but `self` holds the sender. So the default is never used.
+        let progress = decryption
+            .wait_for(|progress| Some(*progress) != last_seen)
+            .await
+            .map(|progress| *progress)
+            .unwrap_or_default();
+        Ok(Answer::Shares(progress, custody.validators()))
     }
 
     /// Closes the ledger permanently, so that the operator can move its file as soon as the node has stopped.
@@ -231,8 +239,10 @@ impl Keeper {
         Ok(())
     }
 
-    /// Opens the ledger, and begins to decrypt the keystores. `are_shares_unused` means that no process can have signed with the key shares
-    /// yet.
+    /// Opens the ledger, and begins to decrypt the keystores. Returns the checks that the node must run before it signs.
+    ///
+    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that no process can have signed
+    /// with these new shares yet.
     async fn open(
         &self,
         chain_json: &str,
@@ -251,16 +261,16 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // The ledger may be an old copy that lacks the last epoch of the key shares. Record that epoch before any permit is requested, so
-        // that old and new shares never sign in the same epoch.
-        let expiry_proofs = store::ends::read(data, &lock, &member.key)?;
-        if let Some(last) = expiry_proofs.last_epoch() {
+        // A separate file holds the proofs that this cluster lock was replaced, if it was. Such a proof gives the key shares a last epoch,
+        // which an old copy of the ledger may lack. Record that epoch before any permit is requested, so that old and new shares never sign
+        // in the same epoch.
+        let change_outcomes = store::ends::read(data, &lock, &member.key)?;
+        if let Some(last) = change_outcomes.last_epoch() {
             custody.expire(last).await;
         }
-        // `expiry_proofs` also lists the changes that the cluster has abandoned. Older releases read those changes from separate files.
-        // Write these files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries
-        // again.
-        let _ = store::ends::note_void_for_older_releases(data, &expiry_proofs);
+        // The same file lists the changes that were abandoned (*void*). Older releases expect those in files of their own. Write these
+        // files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries again.
+        let _ = store::ends::note_void_for_older_releases(data, &change_outcomes);
         ChainFile::of(data).write_at_start(&chain)?;
         // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
         let server =
@@ -283,10 +293,11 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
-            // `uses` counts the notifications that more shares are usable. `are_open` says at the end whether any share is usable.
-            let on_usable = || sender.send_modify(|progress| progress.uses += 1);
-            let on_report = || sender.send_modify(|progress| progress.reports += 1);
-            let has_any_share = keystores.decrypt(on_usable, on_report);
+            // The node waits for any change of the progress. So raising the counter `uses` tells it that more shares are usable.
+            let notify_of_usable_shares = || sender.send_modify(|progress| progress.uses += 1);
+            let notify_of_log_line = || sender.send_modify(|progress| progress.reports += 1);
+            let has_any_share = keystores.decrypt(notify_of_usable_shares, notify_of_log_line);
+            // Setting `are_open` tells the node that decryption has finished.
             sender.send_modify(|progress| progress.are_open = Some(has_any_share));
         };
         std::thread::Builder::new()
@@ -314,27 +325,37 @@ impl Keeper {
         Ok(chain)
     }
 
-    /// Encrypts the current key shares as a parcel for `recipients`, and returns the parcel's JSON.
+    /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON. A parcel lets an older backup recover these shares.
+    ///
+    /// `recipients` are the public recovery keys to encrypt to. Each backup of this node contains the secret of one such key.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
-        let keys = recovery::read_keys(data);
-        // `recipients` normally leaves out the backups of the current lock. It includes them if an existing parcel has to be overwritten.
-        // That parcel may be at a peer, which the keeper cannot check. So assume that a parcel exists, which gives the longest list.
+        self.require_own_recovery_keys(recipients)?;
+        let lock = self.lock()?;
+        let generation = recovery::generation(data, &lock);
+        let is_next_lock = false;
+        let parcel = parcel::seal(&self.config, &member.key, (&lock, generation), is_next_lock, recipients)?;
+        Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
+    }
+
+    /// Checks that `recipients` are recovery keys of this node's own backups. Otherwise an intruder could name its own key, and get the
+    /// key shares.
+    fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
+        let lock_hash = self.member()?.lock_hash;
+        let keys = recovery::read_keys(&self.config.data);
+        // Backups of the current lock already contain the shares, so their keys are normally not allowed. They are allowed if an existing
+        // parcel has to be overwritten because the operator has discarded all other backups. Such a parcel may be stored only at a peer,
+        // where the keeper cannot look. So assume that a parcel exists.
         let has_parcel = true;
-        let allowed = keys.recipients(member.lock_hash, has_parcel);
-        // Encrypt only to the recovery keys of this node's backups. Otherwise an intruder could name its own key and get the shares.
+        let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
         // A longer list can only repeat keys, which would waste the keeper's time.
         let has_too_many_keys = recipients.len() > allowed.len();
         if has_foreign_key || has_too_many_keys {
             return Err(refused("a parcel is sealed only for this node's backups"));
         }
-        let lock = self.lock()?;
-        let generation = recovery::generation(data, &lock);
-        let is_next_lock = false;
-        let parcel = parcel::seal(&self.config, &member.key, (&lock, generation), is_next_lock, recipients)?;
-        Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
+        Ok(())
     }
 
     /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
@@ -352,6 +373,7 @@ impl Keeper {
         };
         let may_delete = backups::has_shares(data, lock_hash) && former_shares.iter().all(is_old);
         if !may_delete {
+            // The message names the two conditions, which must both hold before a deletion.
             return Err(refused(
                 "former key shares stay until they are old, and the present ones are in a backup",
             ));
@@ -384,20 +406,18 @@ impl Keeper {
 
 /// Checks that the ledger exists or may be created, and reads the keystores.
 ///
-/// At the first start in a Charon node's directory, this function also records on disk that a new ledger may be created. A trial start
-/// (`is_trial`) writes nothing.
+/// At the first start in a Charon node's directory, this function also records on disk that a new ledger may be created. With `is_trial`,
+/// the caller only tests whether the node could start, and nothing is written.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
-    if begins_after_charon(config)? {
-        // A trial start makes no record, so the check of the ledger would fail. Skip both steps.
-        if !is_trial {
-            ledger_setup::declare_after_charon(&config.data)?;
-            ledger_setup::require(&config.data)?;
-        }
-    } else {
+    if !begins_after_charon(config)? {
+        ledger_setup::require(&config.data)?;
+    } else if !is_trial {
+        // The ledger does not exist yet, so `require` passes only after the declaration. A trial may not write, and so skips both steps.
+        ledger_setup::declare_after_charon(&config.data)?;
         ledger_setup::require(&config.data)?;
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);

@@ -12,7 +12,7 @@ use crate::native::points::{Curve, G1};
 use crate::{Defect, Error, PublicKey};
 
 /// The number of keys at which the batched subgroup check becomes faster than checking each key.
-const MANY: usize = 100;
+const MIN_KEYS_FOR_BATCHED_CHECK: usize = 100;
 
 /// Decodes many keys faster than [`PublicKey::from_bytes`] decodes each. The results are in the order of the keys.
 ///
@@ -21,7 +21,7 @@ const MANY: usize = 100;
 pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, Error>> {
     let points: Vec<_> = keys.iter().map(|key| min_pk::PublicKey::uncompress(key)).collect();
     let on_curve: Vec<blst_p1_affine> = points.iter().flatten().map(|point| (*point).into()).collect();
-    let passed_batch_check = on_curve.len() >= MANY
+    let passed_batch_check = on_curve.len() >= MIN_KEYS_FOR_BATCHED_CHECK
         && !on_curve.contains(&blst_p1_affine::default())
         && are_in_subgroup(&on_curve, &mut Coefficients::new(seed));
     // If the batched check was skipped or has failed, check each point by itself.
@@ -39,8 +39,11 @@ pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, E
 }
 
 /// Whether all points are in the subgroup and none is the identity. The points must be on the curve.
-pub(super) fn are_all_sound(points: &[blst_p1_affine], coefficients: &mut Coefficients) -> bool {
-    if points.len() < MANY {
+pub(super) fn are_all_nonzero_in_subgroup(
+    points: &[blst_p1_affine],
+    coefficients: &mut Coefficients,
+) -> bool {
+    if points.len() < MIN_KEYS_FOR_BATCHED_CHECK {
         return points.iter().all(|point| min_pk::PublicKey::from(*point).validate().is_ok());
     }
     !points.contains(&blst_p1_affine::default()) && are_in_subgroup(points, coefficients)
@@ -124,11 +127,11 @@ mod tests {
         let point = |bytes: &[u8; 48]| min_pk::PublicKey::uncompress(bytes).expect("on the curve").into();
         for count in [3, 150] {
             let keys: Vec<blst_p1_affine> = keys(count).iter().map(point).collect();
-            assert!(are_all_sound(&keys, &mut Coefficients::new(SEED)));
+            assert!(are_all_nonzero_in_subgroup(&keys, &mut Coefficients::new(SEED)));
             for wrong in [point(&outside()), blst_p1_affine::default()] {
                 let mut keys = keys.clone();
                 keys[1] = wrong;
-                assert!(!are_all_sound(&keys, &mut Coefficients::new(SEED)));
+                assert!(!are_all_nonzero_in_subgroup(&keys, &mut Coefficients::new(SEED)));
             }
         }
     }

@@ -12,10 +12,10 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base in which the random factors are written. It is the smallest prime factor of the curve's cofactor.
+/// The base in which the random factors are written. 13 is the smallest prime that divides the curve's cofactor.
 ///
-/// The subgroup check multiplies each signature by a random digit. A bad signature can have a component of order 13, which vanishes if the
-/// digit is a multiple of 13. So each digit misses that signature with probability 1/13. A larger base would not improve these odds.
+/// The subgroup check multiplies each signature by a random digit. A bad signature can have a component of order 13. That component
+/// vanishes if the digit is a multiple of 13, so one check misses the signature with probability 1/13. A larger base would not help.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -28,14 +28,17 @@ impl Factor {
     /// The number of bits of a factor's absolute value.
     pub(super) const BITS: usize = 66;
 
-    /// Creates a factor, lowest digit first. `digits` must return values below [`BASE`], and each value minus 6 becomes one digit.
-    pub(super) fn new(mut digits: impl FnMut() -> u8) -> Factor {
-        Factor(std::array::from_fn(|_| digits() as i8 - LARGEST as i8))
+    /// Creates a factor from random values below [`BASE`], lowest digit first. Subtracting `LARGEST` turns each value into a signed digit.
+    pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
+        Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
 
-    /// Returns whether the factor is negative, and its absolute value in little-endian bytes.
-    pub(super) fn parts(&self) -> (bool, [u8; Factor::BITS.div_ceil(8)]) {
-        let value = self.0.iter().rev().fold(0, |value, digit| value * i128::from(BASE) + i128::from(*digit));
+    /// Returns `(is_negative, magnitude)`. The magnitude is the factor's absolute value, in little-endian bytes.
+    pub(super) fn sign_and_magnitude(&self) -> (bool, [u8; Factor::BITS.div_ceil(8)]) {
+        let mut value: i128 = 0;
+        for digit in self.0.iter().rev() {
+            value = value * i128::from(BASE) + i128::from(*digit);
+        }
         let mut magnitude = [0; _];
         magnitude.copy_from_slice(&value.unsigned_abs().to_le_bytes()[..Factor::BITS.div_ceil(8)]);
         (value < 0, magnitude)
@@ -44,8 +47,9 @@ impl Factor {
 
 /// Returns Σ factorᵢ·signatureᵢ, or `None` if a signature is outside the subgroup. The signatures must be on the curve.
 ///
-/// Each digit position gives an independent random sum of the signatures, and each sum gets a subgroup check. A signature outside the
-/// subgroup passes one check with a probability of at most 1/13, so it almost never passes all 18 checks.
+/// Each random factor has 18 digits in base 13. So each digit position gives an independent random sum of the signatures, and each sum gets
+/// a subgroup check. A signature outside the subgroup passes one check with a probability of at most 1/13. It therefore almost never passes
+/// all 18 checks.
 pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<blst_p2> {
     let mut total = blst_p2::default();
     for place in (0..PLACES).rev() {
@@ -77,10 +81,11 @@ fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> bl
     // Add the buckets to a running sum from the highest digit down. The bucket of digit d then enters the total d times.
     let mut running = blst_p2::default();
     let mut total = blst_p2::default();
-    for points in buckets.iter().rev() {
-        if !points.is_empty() {
+    for bucket in buckets.iter().rev() {
+        if !bucket.is_empty() {
             // blst adds a whole slice of points faster than one point at a time.
-            running = points::sum(&running, &points.add());
+            let bucket_sum = bucket.add();
+            running = points::sum(&running, &bucket_sum);
         }
         total = points::sum(&total, &running);
     }
@@ -105,7 +110,7 @@ mod tests {
     fn combination(signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
         let (mut points, mut amounts) = (Vec::new(), Vec::new());
         for (signature, factor) in signatures.iter().zip(factors) {
-            let (is_negative, amount) = factor.parts();
+            let (is_negative, amount) = factor.sign_and_magnitude();
             points.push(if is_negative { G2::negate(signature) } else { *signature });
             amounts.extend(amount);
         }
@@ -142,7 +147,7 @@ mod tests {
         let most = u128::from(BASE).pow(PLACES as u32) / 2;
         assert_eq!(most.ilog2() + 1, Factor::BITS as u32);
         for (digit, is_negative) in [(0, true), (BASE - 1, false)] {
-            let (sign, amount) = Factor::new(|| digit).parts();
+            let (sign, amount) = Factor::new(|| digit).sign_and_magnitude();
             assert_eq!((sign, &amount[..]), (is_negative, &most.to_le_bytes()[..amount.len()]));
         }
     }

@@ -7,7 +7,7 @@
 use blst::{blst_p1_affine, min_pk};
 
 use super::Coefficients;
-use super::keys::are_all_sound;
+use super::keys::are_all_nonzero_in_subgroup;
 use crate::lagrange::Lagrange;
 use crate::native::points::{Curve, G1};
 use crate::{GroupPublicKey, PublicKey, SharePublicKey};
@@ -42,29 +42,28 @@ pub fn decode_sharings(
 
     // Decode the first `threshold` share keys of each validator.
     let x_coordinates: Vec<u8> = (1..=threshold).collect();
+    let threshold = usize::from(threshold);
     let mut decoded = Vec::new();
     for sharing in sharings {
-        for key in &sharing.shares[..x_coordinates.len()] {
+        for key in &sharing.shares[..threshold] {
             decoded.push(blst_p1_affine::from(min_pk::PublicKey::uncompress(*key).ok()?));
         }
     }
-    let are_nonzero_in_subgroup = are_all_sound(&decoded, &mut Coefficients::new(seed));
-    if !are_nonzero_in_subgroup {
+    if !are_all_nonzero_in_subgroup(&decoded, &mut Coefficients::new(seed)) {
         return None;
     }
 
     // Interpolate each validator's remaining share keys, and then its group key at x = 0.
-    let targets = (1..=count).skip(x_coordinates.len()).chain([0]);
+    let targets = (1..=count).skip(threshold).chain([0]);
     let interpolations: Vec<Lagrange> = targets.map(|target| Lagrange::new(target, &x_coordinates)).collect();
     let mut computed = Vec::new();
-    for points in decoded.chunks_exact(x_coordinates.len()) {
+    for points in decoded.chunks_exact(threshold) {
         computed.extend(interpolations.iter().map(|lagrange| lagrange.interpolate::<G1>(points)));
     }
     let computed = G1::to_affine(&computed);
 
     // Compare each interpolated key with the bytes that were given for it.
-    let per_validator =
-        decoded.chunks_exact(x_coordinates.len()).zip(computed.chunks_exact(interpolations.len()));
+    let per_validator = decoded.chunks_exact(threshold).zip(computed.chunks_exact(interpolations.len()));
     sharings
         .iter()
         .zip(per_validator)

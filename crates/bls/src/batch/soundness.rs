@@ -14,6 +14,7 @@ const MESSAGES: [&[u8]; 3] = [b"one", b"two", b"three"];
 struct Random(u64);
 
 impl Random {
+    /// Advances the xorshift generator, and returns a pseudo-random number below `bound`.
     fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -36,12 +37,13 @@ struct Signers {
 impl Signers {
     fn new(count: u8) -> Signers {
         let secret = |number: u8| SecretKey::from_wide_be(&[number; 40]).expect("not zero");
-        let point = |signature: crate::Signature| G2::add(&blst_p2::default(), &signature.0.into());
-        let signatures = |number| MESSAGES.map(|message| point(secret(number).sign(message)));
+        // Adding an affine point to the identity converts the point to projective form.
+        let to_projective = |signature: crate::Signature| G2::add(&blst_p2::default(), &signature.0.into());
+        let sign_all_messages = |number| MESSAGES.map(|message| to_projective(secret(number).sign(message)));
         Signers {
             hashes: MESSAGES.map(HashedMessage::new).into(),
             keys: (1..=count).map(|number| secret(number).public_key().0).collect(),
-            signatures: (1..=count).map(signatures).collect(),
+            signatures: (1..=count).map(sign_all_messages).collect(),
         }
     }
 
@@ -94,22 +96,24 @@ fn a_wrong_signature_is_never_accepted() {
         // Every hundredth batch has at least 40 signatures, so that the batched subgroup check is tested too.
         let size = if number % 100 == 0 { 40 + random.below(10) } else { 3 + random.below(5) };
         let message_count = if number % 10 == 0 { MESSAGES.len() } else { 1 };
+        // A claim is (signer, message, signature). All claims are valid at first.
         let mut claims: Vec<(usize, usize, blst_p2)> = (0..size)
             .map(|signer| (signer, random.below(message_count)))
             .map(|(signer, message)| (signer, message, signers.signatures[signer][message]))
             .collect();
         if number % 200 == 0 {
+            // The batch must pass while its `size` signatures are still valid.
             assert!(signers.passes_batch_check(&claims, random.seed()), "{size} that are right");
         }
 
         let way = ways[random.below(ways.len())];
         let first = random.below(size);
         let (second, third) = ((first + 1) % size, (first + 2) % size);
-        // A claim is (signer, message, signature). The offsets are points that are added to signatures. Those of a `Pair` or a `Triple`
-        // cancel out in a plain sum, so only the batch's random factors can expose them.
+        // Falsify the batch. Three of the ways add *offsets* to signatures. The offsets of a `Pair` or a `Triple` cancel out in a plain
+        // sum, so only the batch's random factors can expose them. Those of a `WeightedPair` could cancel out if the factors were small.
         let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
         let mut add = |at: usize, offset: &blst_p2| claims[at].2 = points::sum(&claims[at].2, offset);
-        let identity = blst_p2::default();
+        let negate = |point: &blst_p2| minus(&blst_p2::default(), point);
         match way {
             Wrong::OtherMessage => {
                 let (signer, message, _) = claims[first];
@@ -118,16 +122,16 @@ fn a_wrong_signature_is_never_accepted() {
             Wrong::OtherKey => claims[first].2 = signers.signatures[second][claims[first].1],
             Wrong::Pair => {
                 add(first, &offsets[0]);
-                add(second, &minus(&identity, &offsets[0]));
+                add(second, &negate(&offsets[0]));
             }
             Wrong::Triple => {
                 add(first, &offsets[0]);
                 add(second, &offsets[1]);
-                add(third, &minus(&minus(&identity, &offsets[0]), &offsets[1]));
+                add(third, &minus(&negate(&offsets[0]), &offsets[1]));
             }
             Wrong::WeightedPair => {
                 add(first, &times(&offsets[0], 1 + random.below(4) as u64));
-                add(second, &minus(&identity, &times(&offsets[0], 1 + random.below(4) as u64)));
+                add(second, &negate(&times(&offsets[0], 1 + random.below(4) as u64)));
             }
         }
         assert!(

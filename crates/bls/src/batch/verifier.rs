@@ -1,8 +1,8 @@
-//! The check e(g, Σ rᵢ·Sᵢ) = Π e(Σ rᵢ·Kᵢ, H(m)) over signatures Sᵢ with keys Kᵢ, one factor per message m.
+//! Verifies many signatures Sᵢ with keys Kᵢ at once: e(g, Σ rᵢ·Sᵢ) = Π e(Σ rᵢ·Kᵢ, H(m)). The product has one pairing per message m.
 //!
-//! With random 64-bit coefficients rᵢ, a batch with an invalid signature passes with probability 2⁻⁶⁴. The check does not reliably detect a
-//! signature's component outside the subgroup, whose order may be small. So every signature also needs a subgroup check, either by itself
-//! or in a batch (`mixture.rs`).
+//! With random 64-bit coefficients rᵢ, a batch with an invalid signature passes with probability 2⁻⁶⁴. But a signature may have a component
+//! outside the subgroup. Such a component can have a small order, and the check does not reliably detect it. So every signature also needs
+//! a subgroup check, either by itself or in a batch (`mixture.rs`).
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,8 @@ impl<'a> Verifier<'a> {
         HashedMessage(self.hashes[message_number])
     }
 
-    /// Whether all entries' signatures are valid. Uses a single pairing check if the verifier has coefficients.
+    /// Whether all entries' signatures are valid. A single pairing check for all entries needs random coefficients. A verifier without a
+    /// source of such coefficients checks each entry separately.
     pub(crate) fn all_hold(&mut self, entries: &[Entry]) -> bool {
         match (entries, &mut self.coefficients) {
             ([], _) => true,
@@ -100,11 +101,13 @@ impl<'a> Verifier<'a> {
             if entries.iter().any(|entry| is_identity(&entry.signature)) {
                 return None;
             }
+            // `mix` multiplies each signature by a random factor, and adds the products. It also does the subgroup check.
             let factors = coefficients.factors(entries.len());
-            // `mix` also checks that all signatures are in the subgroup.
-            let mixture = mix(&signatures(entries), &factors)?;
+            let signature_sum = mix(&signatures(entries), &factors)?;
+            // The keys need the same factors, but their multiplication takes only unsigned numbers. So a key is negated if its factor is
+            // negative.
             let (adjusted_entries, magnitudes) = move_signs_to_keys(entries, &factors);
-            return Some(self.verify_mixture(&mixture, &adjusted_entries, &magnitudes, Factor::BITS));
+            return Some(self.verify_mixture(&signature_sum, &adjusted_entries, &magnitudes, Factor::BITS));
         }
         if entries.iter().all(|entry| is_nonzero_in_subgroup(&entry.signature)) {
             Some(self.all_hold(entries))
@@ -180,11 +183,11 @@ impl<'a> Verifier<'a> {
         pairings_match(&[self.hashes[entry.message]], &[entry.key.into()], &entry.signature.into())
     }
 
-    /// Whether the random linear combination of the entries verifies. `scalars` holds one coefficient per entry.
-    fn combination_holds(&self, entries: &[Entry], scalars: &[u8]) -> bool {
+    /// Whether a random linear combination of the entries verifies. `coefficients` has `COEFFICIENT_BYTES` random bytes for each entry.
+    fn combination_holds(&self, entries: &[Entry], coefficients: &[u8]) -> bool {
         let bits = COEFFICIENT_BYTES * 8;
-        let mixture = signatures(entries).mult(scalars, bits);
-        self.verify_mixture(&mixture, entries, scalars, bits)
+        let signature_sum = signatures(entries).mult(coefficients, bits);
+        self.verify_mixture(&signature_sum, entries, coefficients, bits)
     }
 
     /// Runs the batch's pairing check. `mixture` is the sum of the entries' signatures, each multiplied by its scalar of `bits` bits.
@@ -235,24 +238,27 @@ impl<C: Curve> Terms<C> {
         self.1.extend_from_slice(scalar);
     }
 
-    /// Returns each point with its scalar. Each scalar is `bytes` bytes long.
-    fn pairs(&self, bytes: usize) -> Vec<(C::Affine, u128)> {
-        let to_integer =
+    /// Returns each point with its scalar as an integer. Each stored scalar takes `scalar_length` bytes.
+    fn pairs(&self, scalar_length: usize) -> Vec<(C::Affine, u128)> {
+        let Terms(points, scalar_bytes) = self;
+        let from_little_endian =
             |scalar: &[u8]| scalar.iter().rev().fold(0, |value, byte| value << 8 | u128::from(*byte));
-        let scalars = self.1.chunks_exact(bytes).map(to_integer);
-        self.0.iter().copied().zip(scalars).collect()
+        let scalars = scalar_bytes.chunks_exact(scalar_length).map(from_little_endian);
+        points.iter().copied().zip(scalars).collect()
     }
 }
 
 /// Computes Σ scalarᵢ·pointᵢ for each list of terms. No list may be empty.
 fn sums<C: Curve>(term_lists: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
-    let sums: Vec<C::Projective> =
-        if term_lists.iter().all(|Terms(points, _)| points.len() <= MAX_TERMS_OF_SHORT_SUM) {
-            let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
-            public_multiples::sums::<C>(&pairs)
-        } else {
-            term_lists.iter().map(|Terms(points, scalars)| C::multiply_each(points, scalars, bits)).collect()
-        };
+    let sums: Vec<C::Projective> = if term_lists
+        .iter()
+        .all(|Terms(points, _)| points.len() <= MAX_TERMS_OF_SHORT_SUM)
+    {
+        let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
+        public_multiples::sums::<C>(&pairs)
+    } else {
+        term_lists.iter().map(|Terms(points, scalars)| C::sum_of_products(points, scalars, bits)).collect()
+    };
     C::to_affine(&sums)
 }
 
@@ -261,7 +267,7 @@ fn move_signs_to_keys(entries: &[Entry], factors: &[Factor]) -> (Vec<Entry>, Vec
     let mut adjusted_entries = Vec::with_capacity(entries.len());
     let mut magnitudes = Vec::new();
     for (entry, factor) in entries.iter().zip(factors) {
-        let (is_negative, magnitude) = factor.parts();
+        let (is_negative, magnitude) = factor.sign_and_magnitude();
         magnitudes.extend(magnitude);
         let key = if is_negative { G1::negate(&entry.key.into()).into() } else { entry.key };
         adjusted_entries.push(Entry { key, ..*entry });
@@ -280,8 +286,8 @@ pub(crate) fn is_nonzero_in_subgroup(signature: &min_pk::Signature) -> bool {
 
 /// Whether e(g, signature) = Π e(keyᵢ, hashᵢ).
 ///
-/// Returns false if any point is the identity, whose pairing proves nothing. A random sum is the identity only by chance, and the caller
-/// then verifies the entries separately.
+/// Returns false if any point is the identity, because a pairing with the identity proves nothing. In a batch, the keys and the signature
+/// are randomly weighted sums, which can be the identity by chance. The caller then verifies the entries separately.
 fn pairings_match(hashes: &[blst_p2_affine], keys: &[blst_p1_affine], signature: &blst_p2_affine) -> bool {
     let identity = blst_p2_affine::default();
     if *signature == identity || hashes.contains(&identity) || keys.contains(&blst_p1_affine::default()) {

@@ -1,4 +1,7 @@
-//! Finds the invalid partial signatures in a batch that failed verification. An *item* is one message of one validator.
+//! Finds the invalid partial signatures in a batch that failed verification.
+//!
+//! An *item* is one message of one validator. A partial signature is *Good* once it has passed a check. It is *Suspect* if it was in a
+//! failed batch, and so may be valid or invalid.
 //!
 //! ```text
 //! 1. For each share, verify all its partial signatures in one batch. They all become Good, or they all become Suspect.
@@ -7,8 +10,8 @@
 //! 4. Judge each remaining Suspect: compare it with the signature that the Good signatures predict for its share.
 //! ```
 //!
-//! If enough members are honest, step 2 has nothing to do. The search then costs one check per share and one check for the results. That
-//! cost does not grow with the number of invalid signatures.
+//! If enough shares have only valid signatures, step 2 has nothing to do. The search then costs one check per share and one check for the
+//! results. That cost does not grow with the number of invalid signatures.
 
 use std::collections::BTreeMap;
 
@@ -24,14 +27,17 @@ type Location = (usize, usize);
 impl Combination<'_> {
     /// Finds the invalid partial signatures of the `failed` tasks, and combines the valid partial signatures where enough remain.
     pub(super) fn search(&mut self, failed: &[usize]) {
+        // Verify each share's signatures in one batch. If the batch passes, they all count as *good*. If it fails, they all become
+        // *suspects*, although some of them may be valid.
         self.verify_share_by_share(failed);
 
-        // If a share's batch has failed, even its valid signatures are now suspects. Verify the suspects of the tasks that have too few
-        // good signatures.
+        // A task with too few good signatures needs some of its suspects, so verify those now.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
+        self.combine_good(failed);
 
-        // If a task now has its combined signature, its good signatures show cheaply which suspects are invalid.
+        // A settled task has enough good signatures to interpolate any other share's signature. A suspect is invalid if it differs from the
+        // interpolated signature. This comparison is cheaper than a pairing check.
         let mut without_signature = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];
@@ -67,8 +73,8 @@ impl Combination<'_> {
 
     /// Groups the tasks' untested partial signatures by share.
     ///
-    /// A group has at most one signature per task. So the map's key is the share and a counter: 0 for the share's first signature in a
-    /// task, 1 for its second signature, and so on.
+    /// One share may have several signatures in the same task, but a group takes at most one signature per task. So a share can have
+    /// several groups, which the map's key numbers: 0 for the share's first signature in each task, 1 for its second, and so on.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {

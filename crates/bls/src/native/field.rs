@@ -39,8 +39,8 @@ pub(super) fn conjugate(value: &blst_fp2) -> blst_fp2 {
     out
 }
 
-/// Inverts all values in place with Montgomery's trick (1987), which takes one inversion and three multiplications per value. No value may
-/// be zero.
+/// Inverts all values in place with Montgomery's trick (1987). The trick needs three multiplications per value, and only one inversion in
+/// total. No value may be zero.
 pub(super) fn invert_all(values: &mut [blst_fp2]) {
     let Some((first, others)) = values.split_first_mut() else { return };
     let mut product = *first;

@@ -66,9 +66,9 @@ impl Multiples<G2> {
     /// Each secret has a running sum, which gets one term for each digit position (*place*). The sums stay in affine form, so all additions
     /// of one place can share one field inversion.
     ///
-    /// The affine formula fails if the sum and the term are equal or opposite. That cannot happen here. At place i, the sum's factor is
-    /// below 32ⁱ in absolute value, and a non-zero term's factor is at least 32ⁱ. Only at the last place can the factors wrap around the
-    /// group order, so that place uses the complete formula.
+    /// The affine formula fails if the sum and the term are equal or opposite. Both are multiples of the table's point P, say s·P and t·P.
+    /// At place i, |s| < 32ⁱ, while |t| ≥ 32ⁱ unless t is zero. So a non-zero term never equals the sum or its opposite. That argument
+    /// fails only at the last place, where s and t can wrap around the group order. The last place therefore uses the complete formula.
     pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
         let digit_lists =
             Zeroizing::new(secrets.iter().map(|secret| signed_digits(&secret.b)).collect::<Vec<_>>());
@@ -82,18 +82,15 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The difference of the x-coordinates must not be zero. The sum and the term have the same x only if both are the identity:
-                // other points are never equal or opposite here, and only the identity has x = 0 in the subgroup. If both are the identity,
-                // substitute a dummy point.
-                let mut other = sums[index];
-                G2::assign_if(
-                    lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0),
-                    &mut other,
-                    &self.0[0],
-                );
-                inverses[index] = field::subtract(&terms[index].x, &other.x);
+                // The difference of the x-coordinates will be inverted, so it must not be zero. Two points of the subgroup have the same x
+                // only if they are equal or opposite, because the identity alone has x = 0. Here that happens only if the sum and the term
+                // are both the identity. In that case, a dummy point stands in for the sum.
+                let are_both_identities = lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0);
+                let mut sum_or_dummy = sums[index];
+                G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);
+                // Store the difference for now. `invert_all` below replaces it with its inverse.
+                inverses[index] = field::subtract(&terms[index].x, &sum_or_dummy.x);
             }
-            // So far, `inverses` holds the differences of the x-coordinates. Invert them in place.
             field::invert_all(&mut inverses);
             for (index, digits) in digit_lists.iter().enumerate() {
                 let are_identities = [lower_digits[index].ct_eq(&0), digits[place].ct_eq(&0)];

@@ -38,7 +38,7 @@ pub(crate) trait Curve {
     fn multiply(point: &Self::Projective, factor: &Scalar) -> Self::Projective;
     /// Returns the sum Σ scalarᵢ·pointᵢ. `points` must not be empty. `scalars` holds the little-endian scalars of `bits` bits, each padded
     /// to whole bytes.
-    fn multiply_each(points: &[Self::Affine], scalars: &[u8], bits: usize) -> Self::Projective;
+    fn sum_of_products(points: &[Self::Affine], scalars: &[u8], bits: usize) -> Self::Projective;
     fn is_identity(point: &Self::Projective) -> bool;
     /// Whether a point on the curve is in the prime order subgroup. The identity counts as a member.
     fn is_in_subgroup(point: &Self::Projective) -> bool;
@@ -107,7 +107,7 @@ impl Curve for G1 {
         out
     }
 
-    fn multiply_each(points: &[blst_p1_affine], scalars: &[u8], bits: usize) -> blst_p1 {
+    fn sum_of_products(points: &[blst_p1_affine], scalars: &[u8], bits: usize) -> blst_p1 {
         points.mult(scalars, bits)
     }
 
@@ -166,7 +166,7 @@ impl Curve for G2 {
         out
     }
 
-    fn multiply_each(points: &[blst_p2_affine], scalars: &[u8], bits: usize) -> blst_p2 {
+    fn sum_of_products(points: &[blst_p2_affine], scalars: &[u8], bits: usize) -> blst_p2 {
         points.mult(scalars, bits)
     }
 
@@ -192,9 +192,11 @@ impl Curve for G2 {
 /// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. In a cluster of four, 3 is the only
 /// denominator that interpolation has to divide by.
 ///
-/// The endomorphism ψ multiplies a point by −z, where z is the curve constant [`Z`]. The group order is z⁴ − z² + 1, which equals 1 − (z +
-/// 1)·(z² − z³). So, modulo the group order, 1/(z + 1) = z² − z³, and ψ² + ψ³ divides a point by z + 1. Applying ψ² + ψ³ to ((z + 1)/3)·P
-/// therefore gives P/3.
+/// Let z be the curve constant [`Z`]. The endomorphism ψ cheaply multiplies a point by −z.
+///
+/// 1. ψ² multiplies by z², and ψ³ by −z³. So ψ² + ψ³ multiplies by z² − z³.
+/// 2. The group order is r = z⁴ − z² + 1. So (z + 1)·(z² − z³) = 1 − r, which is 1 modulo r.
+/// 3. Hence ψ² + ψ³ divides a point by z + 1. Applied to ((z + 1)/3)·P, it gives P/3.
 fn divide_by_three(point: &blst_p2) -> blst_p2 {
     let multiple = multiply_by_addition_chain(point);
     // `multiple` is ((z + 1)/3)·P. Apply ψ² + ψ³ to it, in the form ψ²·(ψ + 1).

@@ -1,7 +1,7 @@
 //! Multi-scalar multiplication for public factors. The running time depends on the factors, so this module must never get secrets.
 //!
 //! Each factor is written in windowed non-adjacent form (wNAF), and the odd multiples of many points are precomputed together. For sums
-//! with few terms, this takes half the time of [`Curve::multiply_each`].
+//! with few terms, this takes half the time of [`Curve::sum_of_products`].
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1_affine, blst_scalar};
 use super::Scalar;
 use super::points::{Curve, G1, Z, generator};
 
-/// The number of digits in each half of a factor. A factor is split into two halves of 128 bits, and a carry needs one more digit.
+/// The number of digit positions (*places*) in each half of a factor. A half has 128 bits, and a carry needs one more place.
 const PLACES: usize = 129;
 /// How many sums have their tables precomputed together. The limit keeps the tables within the processor's cache.
 const SUMS_PER_CHUNK: usize = 32;
@@ -53,10 +53,11 @@ pub(crate) struct TwoTermSum {
 }
 
 impl TwoTermSum {
-    /// Evaluates each sum to a point. A sum that equals the identity gives the default affine point.
+    /// Computes a·P + b·G for each sum, where P is the sum's point and G is the generator. The identity is returned as the default affine
+    /// point.
     pub(crate) fn evaluate_all(sums: &[TwoTermSum]) -> Vec<blst_p1_affine> {
         const WIDTH: usize = 5;
-        /// The generator gets a wider window, which needs fewer additions but a larger table. That table is built only once.
+        /// G gets a wider window than P. A wider window needs fewer additions but a larger table, and the table of G is built only once.
         const GENERATOR_WIDTH: usize = 8;
         static GENERATOR: LazyLock<[Vec<blst_p1_affine>; 2]> =
             LazyLock::new(|| with_z_squared(odd_multiples::<G1>(&[generator()], GENERATOR_WIDTH)));
@@ -65,7 +66,7 @@ impl TwoTermSum {
         for chunk in sums.chunks(SUMS_PER_CHUNK) {
             let points: Vec<_> = chunk.iter().map(|sum| sum.point).collect();
             // Each factor is split as low + high·z², where z is the curve constant. So a point P needs two tables: the multiples of P for
-            // `low`, and the multiples of z²·P for `high`.
+            // `low`, and the multiples of z²·P for `high`. `with_z_squared` takes the first kind, and returns both kinds.
             let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
             let tables = low_tables.chunks_exact(TABLE_LENGTH).zip(high_tables.chunks_exact(TABLE_LENGTH));
             let [generator_low_table, generator_high_table] = &*GENERATOR;
@@ -138,22 +139,25 @@ fn digits(mut factor: u128, width: usize) -> Digits {
     digits
 }
 
-/// Splits a factor into `[low, high]`, such that factor = low + high·z².
+/// Splits a factor into `[low, high]`, such that factor = low + high·z². Here z is the curve constant `Z`.
 fn halves(factor: &blst_scalar) -> [u128; 2] {
     let mut limbs: [u64; 4] = std::array::from_fn(|limb| {
         u64::from_le_bytes(factor.b[8 * limb..][..8].try_into().expect("eight bytes"))
     });
     // Divides `limbs` by z in place, and returns the remainder.
     let mut divide_by_z = || {
-        limbs.iter_mut().rev().fold(0, |remainder, limb| {
+        let mut remainder: u64 = 0;
+        for limb in limbs.iter_mut().rev() {
             let dividend = u128::from(remainder) << 64 | u128::from(*limb);
             *limb = (dividend / u128::from(Z)) as u64;
-            (dividend % u128::from(Z)) as u64
-        })
+            remainder = (dividend % u128::from(Z)) as u64;
+        }
+        remainder
     };
     let first_remainder = u128::from(divide_by_z());
     let second_remainder = u128::from(divide_by_z());
     let low = first_remainder + second_remainder * u128::from(Z);
+    // The factor is below the group order, which is below z⁴. So the quotient is below z², and fits into the two lowest limbs.
     let high = u128::from(limbs[1]) << 64 | u128::from(limbs[0]);
     [low, high]
 }

@@ -1,7 +1,7 @@
 //! Opens, renames and deletes files for a confined process. Any request may be hostile.
 //!
-//! The broker never reads a file's content. The broker looks up each path as it is written, without resolving links or `..`. So a path with
-//! a link or `..` is refused unless that very spelling has an access right. The confined process cannot create links.
+//! The broker never reads a file's content. To find a path's access right, the broker compares the literal path, and resolves neither links
+//! nor `..`. So a path with a link or `..` is refused unless that very spelling has a right. The confined process cannot create links.
 //!
 //! Each request goes to an idle thread, so a slow file does not delay other requests.
 
@@ -105,8 +105,8 @@ impl Workers<'_> {
     }
 }
 
-/// Sends the result of a request without blocking. If sending fails, the confined process sees the answer's socket close, and only this
-/// request fails.
+/// Sends the result of a request without blocking. Each request has its own `socket` for the answer. If sending fails, the confined process
+/// notices that this socket was closed, and only this request fails.
 fn send_answer(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
     let (code, file) = match outcome {
         Ok(file) => (0, file),

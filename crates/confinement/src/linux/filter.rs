@@ -39,12 +39,12 @@ const ALWAYS_ALLOWED_LEGACY: &[c_long] =
 const ALWAYS_ALLOWED_LEGACY: &[c_long] = &[];
 
 /// The `open` flags that can modify a file. `O_TRUNC` is included because Landlock allows it with `O_RDONLY` before Linux 6.2.
-pub(super) const CHANGING: c_int = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
+pub(super) const MODIFYING_FLAGS: c_int = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
 
 /// The mask that removes the flags from a socket's type argument.
-pub(super) const SOCKET_TYPE: u64 = 0xf;
+pub(super) const SOCKET_TYPE_MASK: u64 = 0xf;
 
-/// The length of the longest internet address of a socket.
+/// The size of the largest IP socket address, which is that of IPv6.
 pub(super) const INTERNET_ADDRESS_BYTES: c_int = size_of::<sockaddr_in6>() as c_int;
 
 /// The socket options that attach a BPF filter: `SO_ATTACH_FILTER`, `SO_ATTACH_BPF` and their two `SO_REUSEPORT` variants. The numbers are
@@ -65,26 +65,29 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
         // This row allows what the handler itself does: opening a file relative to a directory descriptor, with none of the flags that
         // modify a file. Libraries pass `AT_FDCWD`, so their calls go to the handler, which can ask the broker.
-        (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(CHANGING as u64), 0)]),
+        (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(MODIFYING_FLAGS as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // The filter cannot read an address, but can limit its length. The usual Unix socket address is longer than an internet address. So
-        // a `connect` to a Unix socket goes to the handler, which asks the broker. An intruder could pass a short Unix address. That gains
-        // nothing, because every Unix socket of the process is already connected.
+        // Allow `connect` with an address of at most the size of an IP address. The filter can see only the address's length, and not its
+        // content. A library passes a longer address for a Unix socket, so that call goes to the handler, and the broker connects instead.
+        //
+        // An intruder could pass a short Unix address, but has no socket to use it with. This process can get only Unix sockets that are
+        // already connected: from `socketpair`, or from the broker.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
-        // The next two rows allow every socket option, except the `FILTER_OPTIONS` of the level `SOL_SOCKET`.
+        // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level,
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
+        // and allow any other option.
         (SYS_setsockopt, FILTER_OPTIONS.map(|option| (2, Ne, option)).into()),
         // Allow only stream pairs, because a datagram socket could send to any address.
-        (SYS_socketpair, vec![(0, Eq, AF_UNIX), (1, MaskedEq(SOCKET_TYPE), SOCK_STREAM)]),
+        (SYS_socketpair, vec![(0, Eq, AF_UNIX), (1, MaskedEq(SOCKET_TYPE_MASK), SOCK_STREAM)]),
     ];
     for (family, kind) in
         [AF_INET, AF_INET6].into_iter().flat_map(|family| [(family, SOCK_STREAM), (family, SOCK_DGRAM)])
     {
-        rows.push((SYS_socket, vec![(0, Eq, family), (1, MaskedEq(SOCKET_TYPE), kind)]));
+        rows.push((SYS_socket, vec![(0, Eq, family), (1, MaskedEq(SOCKET_TYPE_MASK), kind)]));
     }
     let mut allow_values = |call, position, values: &[c_int]| {
         rows.extend(values.iter().map(|value| (call, vec![(position, Eq, *value)])));
@@ -120,6 +123,7 @@ pub(super) fn apply() -> io::Result<()> {
 
 /// Tests whether seccomp is available, by installing a filter that allows everything on this thread.
 pub(super) fn try_out() -> io::Result<()> {
+    // `Trap` is the action for a call that matches a rule. This filter has no rules, so every call gets `Allow`.
     install(BTreeMap::new(), SeccompAction::Allow, SeccompAction::Trap)
 }
 

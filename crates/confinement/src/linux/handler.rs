@@ -17,7 +17,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::{DupFlags, Errno, FdFlags};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 
-use super::filter::{CHANGING, INTERNET_ADDRESS_BYTES, SOCKET_TYPE};
+use super::filter::{INTERNET_ADDRESS_BYTES, MODIFYING_FLAGS, SOCKET_TYPE_MASK};
 use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MODE, SET_OWNER};
 
 /// The `si_code` of a signal that a seccomp filter has raised (`SYS_SECCOMP`).
@@ -216,7 +216,7 @@ fn record_refusal(call: c_long) {
 /// Opens a file. A read-only open is first tried directly, and goes to the broker only if access is denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     let Descriptors { working_directory, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
-    if flags as c_int & CHANGING == 0 {
+    if flags as c_int & MODIFYING_FLAGS == 0 {
         match rustix::fs::openat(
             working_directory,
             path,
@@ -234,7 +234,7 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
 /// Creates a Unix socket whose peer is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind` except a
 /// stream socket.
 fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
-    let socket_type = (kind as u64) & SOCKET_TYPE;
+    let socket_type = (kind as u64) & SOCKET_TYPE_MASK;
     if socket_type != libc::SOCK_STREAM as u64 {
         return Err(Errno::ACCESS);
     }
@@ -243,8 +243,8 @@ fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// Emulates a `connect` that the filter has trapped for its long address. The address is either a Unix socket's path, or an internet
-/// address in an oversized structure.
+/// Emulates a `connect` that the filter has trapped. The filter traps every address that is longer than an IP socket address. So `address`
+/// is either a Unix socket's path, or an IP address with unused bytes at its end.
 fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
     if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {
@@ -263,8 +263,8 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
-/// Connects to an internet address that came in an oversized structure. The filter allows only short addresses, so the unused end of the
-/// structure is cut off. Leaves `errno` unchanged.
+/// Connects to an IP address whose buffer is longer than necessary, such as a `sockaddr_storage`. The filter would trap the full length
+/// again, so the unused end is cut off. Leaves `errno` unchanged.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.

@@ -33,7 +33,7 @@ pub(super) const CONNECT: u32 = 7;
 /// The descriptors of a message, in their order.
 pub(super) type Descriptors = [Option<OwnedFd>; 2];
 
-/// The longest request.
+/// The size of the longest request: three 4-byte numbers and two paths.
 pub(super) const MAX_BYTES: usize = 12 + 2 * libc::PATH_MAX as usize;
 
 /// Sends one message that consists of these parts, with at most two descriptors.

@@ -3,8 +3,8 @@
 //! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
 //! process if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! The dedicated thread must not allocate. The parent is also the broker, which opens files for `malloc`. So while the parent is suspended,
-//! another thread can be stuck in `malloc` with the allocator's lock held.
+//! The dedicated thread must not allocate, because the allocator can be blocked while the parent is suspended. `malloc` sometimes opens a
+//! file, and has to ask the parent for it. A thread can therefore be stuck in `malloc`, holding the allocator's lock.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -15,8 +15,9 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// The number of consecutive missed pulses after which the process suspends itself. A miss is one wait for the pulse that times out,
-/// however long that wait took. So even a long pause of the whole machine causes only one miss.
+/// The process suspends itself when the parent's heartbeat (the *pulse*) has been missed this many times in a row.
+///
+/// The code counts timeouts, and not elapsed time. So a long pause of the whole machine counts as only one miss.
 const MAX_MISSED_PULSES: usize = 3;
 
 /// Returns the signal set that contains only `SIGCONT`.

@@ -36,8 +36,8 @@ const DRAFT: &str = ".converting";
 /// of steps.
 ///
 /// # Errors
-/// A keystore cannot be opened, the directory is unfit for a conversion in place, or the disk fails. After an error, Phalanx loads either
-/// all old or all new keystores.
+/// A keystore cannot be opened, or the disk fails. Also refuses links, a validator client's layout, and a directory that contains the new
+/// passphrase's file. The conversion is atomic: an error never leaves a mix of old and new keystores in use.
 pub fn convert_directory(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -87,6 +87,7 @@ fn convert(
     Ok(count)
 }
 
+/// Takes a file lock on the directory, so that only one process at a time converts its keystores.
 fn lock(directory: &Path) -> Result<File, Error> {
     let file = File::open(directory).map_err(|error| Error::io(directory, "read the directory", error))?;
     match file.try_lock() {
@@ -100,8 +101,8 @@ fn lock(directory: &Path) -> Result<File, Error> {
 
 /// Checks that the keystores can be converted in place.
 ///
-/// Refuses links. Refuses the directory layout of a validator client, because that client may still need the files as they are. Also
-/// refuses a new passphrase whose file is inside the directory.
+/// Refuses keystores that are links. Refuses the directory layout of a validator client, because that client may still need the files as
+/// they are. Also fails if the file with the new passphrase lies inside the directory. In the error messages, "they" are the keystores.
 fn require_convertible(
     directory: &Path,
     keystores: &[FoundKeystore],
@@ -177,28 +178,34 @@ fn write_draft(
 
 /// Completes a conversion by copying the keystores from `.converted` over the old files. Safe to repeat after a crash at any point.
 fn install_converted(directory: &Path) -> Result<(), Error> {
-    let draft = directory.join(DRAFT);
+    // Phalanx never loads keystores from the draft directory, so it serves as scratch space. A crash may have left files there.
+    let scratch = directory.join(DRAFT);
     let converted = directory.join(CONVERTED);
-    ignore_not_found(fs::remove_dir_all(&draft), &draft)?;
+    ignore_not_found(fs::remove_dir_all(&scratch), &scratch)?;
     if !converted.is_dir() {
         return Ok(());
     }
+
+    // Copy the new files to the scratch directory. `.converted` stays complete, in case this function has to be repeated.
     let failed = |error| Error::io(&converted, "copy the files of", error);
-    fs::create_dir(&draft).map_err(failed)?;
+    fs::create_dir(&scratch).map_err(failed)?;
     let mut files = Vec::new();
     let mut copies = Vec::new();
     for entry in fs::read_dir(&converted).map_err(failed)? {
         let file = entry.map_err(failed)?.path();
-        let copy = same_name_in(&file, &draft);
+        let copy = same_name_in(&file, &scratch);
         fs::copy(&file, &copy).map_err(failed)?;
         copy_owner(&copy, &metadata(&file)?);
         files.push(file);
         copies.push(copy);
     }
-    sync_all(&draft, &copies)?;
+    sync_all(&scratch, &copies)?;
+
+    // Move each copy over the old file of the same name.
     for (file, copy) in files.iter().zip(&copies) {
         rename(copy, &same_name_in(file, directory))?;
-        // If the new keystore has no password file, remove the old keystore's password file.
+        // If a new keystore has no password file, remove the old keystore's password file. If `file` is itself a password file, `password`
+        // is the same path, and nothing is removed.
         let password = file.with_extension("txt");
         if !password.exists() {
             let old = same_name_in(&password, directory);
@@ -206,19 +213,20 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
         }
     }
     sync(directory)?;
-    // Deleting `.converted` file by file is unsafe, because a crash would leave an incomplete set of keystores in use. So rename
-    // `.converted` in one step to the ignored draft directory, and delete the files there.
-    fs::remove_dir(&draft).map_err(failed)?;
-    rename(&converted, &draft)?;
+
+    // Delete `.converted`. A crash during a deletion file by file would leave an incomplete set of keystores in use. So first make
+    // `.converted` the scratch directory, with one atomic rename.
+    fs::remove_dir(&scratch).map_err(failed)?;
+    rename(&converted, &scratch)?;
     sync(directory)?;
-    ignore_not_found(fs::remove_dir_all(&draft), &draft)?;
+    ignore_not_found(fs::remove_dir_all(&scratch), &scratch)?;
     sync(directory)
 }
 
-/// Gives `path` the user and group of `owner`. A service can then still read its keystores after the root user has converted them.
-fn copy_owner(path: &Path, owner: &Metadata) {
+/// Gives `path` the same user and group as the file `original`. A service can then still read keystores that the root user has converted.
+fn copy_owner(path: &Path, original: &Metadata) {
     // Only the root user may change a file's owner. Any other user is converting their own files, so a failure can be ignored.
-    let _ = chown(path, Some(owner.uid()), Some(owner.gid()));
+    let _ = chown(path, Some(original.uid()), Some(original.gid()));
 }
 
 fn metadata(path: &Path) -> Result<Metadata, Error> {

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use super::{Hex, KeystoreFault, Protection};
 
-/// The decryption key: 16 bytes for the cipher, 16 for the checksum.
+/// The length of the derived key. The cipher uses the first 16 bytes, and the checksum uses the rest.
 pub(super) const KEY_BYTES: usize = 32;
 
 /// A decryption key.
@@ -113,7 +113,7 @@ impl Kdf {
 impl Scrypt {
     fn check(&self) -> Result<(), KeystoreFault> {
         let Scrypt { n, r, p, .. } = self;
-        if self.memory_bytes() > MAX_SCRYPT_MEMORY_BYTES || self.blocks() > MAX_SCRYPT_BLOCKS {
+        if self.memory_bytes() > MAX_SCRYPT_MEMORY_BYTES || self.work() > MAX_SCRYPT_BLOCKS {
             return Err(KeystoreFault::TooCostly(format!("scrypt with n = {n}, r = {r}, p = {p}")));
         }
         self.to_scrypt_params().map(|_| ())
@@ -135,7 +135,8 @@ impl Scrypt {
         self.n.saturating_add(u64::from(self.p)).saturating_mul(u64::from(self.r)).saturating_mul(128)
     }
 
-    fn blocks(&self) -> u64 {
+    /// Returns n·r·p, which measures how much work scrypt has to do with these parameters.
+    fn work(&self) -> u64 {
         self.n.saturating_mul(u64::from(self.r)).saturating_mul(u64::from(self.p))
     }
 }

@@ -134,6 +134,7 @@ impl KeystoreDirectory {
             take(self.decrypt(found));
             Ok(())
         });
+        // A decryption error goes to `take`. The closure itself always returns `Ok`.
         done.expect("no item fails");
     }
 
@@ -155,8 +156,8 @@ impl KeystoreDirectory {
     fn decrypt(&self, found: &FoundKeystore) -> Result<LoadedKeystore, Error> {
         let secret = match &found.password {
             Some(own_password) => {
-                // A password file may be left over from before a conversion, so also try the passphrase. If both fail, report the first
-                // error.
+                // The keystore may have been re-encrypted under the passphrase, with its old password file left behind. So try the
+                // passphrase too. If both fail, report the first error.
                 let first_try = own_password.read().and_then(|password| self.try_password(found, &password));
                 match first_try {
                     Ok(secret) => secret,

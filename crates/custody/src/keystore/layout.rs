@@ -220,15 +220,18 @@ fn password_of(
 ///
 /// `txt_path` is the keystore's own path with the extension `.txt`.
 fn password_in_sibling(directory: &Path, txt_path: &Path, key: Option<PublicKeyBytes>) -> Option<PathBuf> {
+    // A path such as `.` or `..` has no last name to strip, so its parent is reached by appending `..`.
     let parent = match (directory.file_name(), directory.parent()) {
         (Some(_), Some(parent)) => parent.to_owned(),
         _ => directory.join(".."),
     };
     let relative = txt_path.strip_prefix(directory).ok()?;
     let mut candidates = Vec::new();
+    // The password file may be named after the public key.
     if let Some(key) = key {
         candidates.push(parent.join("secrets").join(key.to_string()));
     }
+    // Or the password file may have the same relative path as the keystore.
     for sibling in ["passwords", "secrets", &format!("{}-passwords", name(directory))] {
         candidates.push(parent.join(sibling).join(relative));
     }

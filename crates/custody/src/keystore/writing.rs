@@ -54,7 +54,8 @@ impl Encryption {
         DerivedKey::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
     }
 
-    /// Encrypts a secret. Returns the keystore, and the password to store beside it unless the passphrase is used.
+    /// Encrypts a secret. Returns the keystore, and a generated password that the caller must store beside it. There is no such password if
+    /// the keystore is encrypted under the operator's passphrase.
     pub(super) fn encrypt(
         &self,
         secret: &SecretKey,
@@ -114,8 +115,9 @@ pub fn write_directory_unless_stopped(
     Ok(true)
 }
 
-/// Writes a keystore, and returns the written files. If the keystore has an `own_password`, writes that password beside it. `None` means
-/// that the keystore is encrypted under the operator's passphrase instead.
+/// Writes a keystore, and returns the paths of the written files.
+///
+/// A keystore has either an `own_password`, which is written beside it, or is encrypted under the operator's passphrase.
 pub(super) fn write_keystore(
     path: &Path,
     keystore: &Keystore,
@@ -124,7 +126,8 @@ pub(super) fn write_keystore(
 ) -> Result<Vec<PathBuf>, Error> {
     let is_under_passphrase = own_password.is_none();
     let is_world_readable = mode & 0o004 != 0;
-    // Anyone who can read the keystore could try to guess the passphrase. So a world-readable mode is reduced to the owner's permissions.
+    // Anyone who can read the keystore could try to guess the operator's passphrase. So a world-readable mode is reduced to the owner's
+    // permissions. An `own_password` is random, and cannot be guessed.
     let safe_mode = if is_under_passphrase && is_world_readable { mode & 0o700 } else { mode };
     write_once(path, keystore.to_json().as_bytes(), safe_mode)?;
     let Some(own_password) = own_password else { return Ok(vec![path.to_owned()]) };

@@ -8,7 +8,8 @@ use sha2::{Digest as _, Sha256};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest(pub(super) [u8; 32]);
 
-/// The data of a row that is hashed. Two equal hashes would cancel out in the checksum's XOR, but the unique ids make all rows differ.
+/// The values of one database row, as they enter the ledger's checksum. The checksum is the XOR of all rows' hashes, so two equal rows
+/// would cancel out. The unique ids prevent that.
 #[derive(Clone, Copy)]
 pub(super) enum Row<'a> {
     Header { genesis_validators_root: &'a [u8; 32], lock_hash: &'a [u8; 32] },

@@ -1,4 +1,5 @@
-//! Stores a promised handover in the ledger file. The handover's table exists only while there is a promise.
+//! Stores the last epoch in which the key shares may sign. A key ceremony sets this epoch when it replaces the shares, which is called a
+//! *handover*. The table for the epoch exists only while an epoch is set.
 
 use eth::Epoch;
 use rusqlite::Connection;
@@ -29,8 +30,10 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or withdraws the ledger's promise to sign nothing after a last epoch. The promise, a [`Handover`], is the only row of a table
-    /// named `turn`. Toggling that row adds it to the digest, or removes it again.
+    /// Stores or removes the last epoch in which the key shares may sign. The epoch is the only row of a table that existing files call
+    /// `turn`.
+    ///
+    /// The digest is an XOR of row hashes. So the same call, `toggle`, both adds a row to the digest and removes it.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

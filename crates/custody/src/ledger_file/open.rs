@@ -14,7 +14,7 @@ use slashing::{Contents, Floor, StoreError};
 
 use super::access::{self, Lock, beside};
 use super::digest::{Digest, Row};
-use super::schema::{APPLICATION_ID, HANDOVER_VERSION, SCHEMA_VERSION, TABLES, version_of};
+use super::schema::{APPLICATION_ID, BASE_SCHEMA_VERSION, HANDOVER_VERSION, TABLES, version_of};
 use super::{Owner, SqliteStore};
 use crate::Error;
 
@@ -75,13 +75,15 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
     Ok(contents)
 }
 
+/// Opens an existing ledger. `owner` is the network and cluster lock that the ledger must belong to. A caller that only exports or shows
+/// the ledger passes `None`.
 pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
     // Find the ledger before taking its lock, so that no lock file is created for a missing ledger.
     let path = &find(path)?;
     let lock_result = Lock::take(path);
     let is_disk_read_only =
         matches!(&lock_result, Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::ReadOnlyFilesystem);
-    // Without an owner, the caller only exports or shows the ledger. That also works on a read-only disk.
+    // Exporting or showing the ledger also works on a read-only disk.
     if is_disk_read_only && owner.is_none() {
         return open_to_read(path);
     }
@@ -181,8 +183,9 @@ fn examine_database(path: &Path, connection: &Connection) -> Result<(), Error> {
     if verdict != "ok" {
         return Err(corrupt(verdict));
     }
+    // Two schema versions exist. `HANDOVER_VERSION` is the higher one, so the error names it as the newest known version.
     match version_of(connection).map_err(|error| ledger_error(path, error))? {
-        SCHEMA_VERSION | HANDOVER_VERSION => Ok(()),
+        BASE_SCHEMA_VERSION | HANDOVER_VERSION => Ok(()),
         found => Err(Error::UnknownSchema { path: path.to_owned(), found, known: HANDOVER_VERSION }),
     }
 }
@@ -249,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // The checkpoint below empties the write-ahead log. After a crash, a file that is marked as in use but has no log would seem to
-        // have lost its log. So clear the mark first.
+        // A file that is marked as in use must have a write-ahead log. Otherwise the next start assumes that records were lost. The
+        // checkpoint below empties the log, and a crash may follow. So clear the mark first.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
@@ -289,7 +292,7 @@ impl SqliteStore {
         })
     }
 
-    /// Stores the hash of the cluster lock, and the validators that are new to the ledger.
+    /// Stores whom the ledger belongs to, its *owner*: the cluster lock's hash, and those of the lock's validators that the ledger lacks.
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
         let root = self.genesis_validators_root;
         let old_lock_hash = self.lock_hash;
@@ -332,7 +335,7 @@ fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
     let write = || {
         connection.execute_batch(TABLES)?;
         connection.pragma_update(None, "application_id", APPLICATION_ID)?;
-        connection.pragma_update(None, "user_version", SCHEMA_VERSION)?;
+        connection.pragma_update(None, "user_version", BASE_SCHEMA_VERSION)?;
         connection
             .execute("INSERT INTO ledger VALUES (1, ?1, ?2, 0, ?3)", (network, lock_hash, &digest.0))?;
         checkpoint(&connection, "TRUNCATE")

@@ -7,12 +7,12 @@ use slashing::{AttestationEpochs, Floor};
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 
-/// The version of a ledger that has promised no handover.
-pub(super) const SCHEMA_VERSION: i32 = 1;
+/// The schema version of an ordinary ledger, whose key shares may sign without a time limit. See also [`HANDOVER_VERSION`].
+pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
 
-/// The schema version of a ledger with a promised handover, which has the additional table of [`CREATE_HANDOVER`].
+/// The schema version of a ledger whose key shares have a last epoch for signing. [`CREATE_HANDOVER`] adds the table for that epoch.
 ///
-/// An older release would ignore the promise. The higher version makes such a release refuse the file.
+/// An older release would ignore the last epoch. The higher version makes such a release refuse the file.
 pub(super) const HANDOVER_VERSION: i32 = 2;
 
 /// The schema version of a file.
@@ -58,7 +58,8 @@ pub(super) const TABLES: &str = "
     ) STRICT;
 ";
 
-/// Creates the table that holds the key shares' last epoch. The table is called `turn` because existing ledger files use that name.
+/// Creates the table for a *handover* to new key shares. The table holds the last epoch in which the old shares may sign. Its name is
+/// `turn`, because existing ledger files use that name.
 pub(super) const CREATE_HANDOVER: &str = "
     CREATE TABLE turn (
         id INTEGER PRIMARY KEY CHECK (id = 1),
@@ -68,7 +69,7 @@ pub(super) const CREATE_HANDOVER: &str = "
     PRAGMA user_version = 2;
 ";
 
-/// Removes the table that holds the key shares' last epoch, and restores schema version 1.
+/// Undoes [`CREATE_HANDOVER`]: removes the last epoch in which the key shares may sign, and restores schema version 1.
 pub(super) const DROP_HANDOVER: &str = "
     DROP TABLE turn;
     PRAGMA user_version = 1;

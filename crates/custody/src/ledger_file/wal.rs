@@ -22,7 +22,8 @@ pub(super) enum Wal {
     HeaderDamaged,
 }
 
-/// Examines the bytes of a `-wal` file.
+/// Decides whether the bytes of a `-wal` file are sound. A crash can interrupt only the last transaction, so damage there is harmless.
+/// Damage before that transaction means that a commit may be lost.
 pub(super) fn examine(log: &[u8]) -> Wal {
     if log.len() <= HEADER_BYTES + FRAME_HEADER_BYTES {
         return Wal::Empty;
@@ -30,8 +31,9 @@ pub(super) fn examine(log: &[u8]) -> Wal {
     let Some(header) = Header::read(log) else { return Wal::HeaderDamaged };
     let Frames { frames, valid_count, committed_count } = header.frames(log);
     let tail = &frames[committed_count..];
-    let first_damaged_in_tail = valid_count - committed_count;
-    if is_one_transaction(&header, tail, first_damaged_in_tail) { Wal::Sound } else { Wal::Damaged }
+    // The tail may begin with valid frames. Its first invalid frame, if it has one, is at this index.
+    let valid_in_tail = valid_count - committed_count;
+    if is_one_transaction(&header, tail, valid_in_tail) { Wal::Sound } else { Wal::Damaged }
 }
 
 /// Applies the log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be [`Wal::Empty`].

@@ -1,13 +1,14 @@
 //! The messages of Pedersen's algorithm, and the hashes that their senders sign. Each message goes to all operators.
 //!
-//! Operators are numbered from 0, as on the wire (docs/protocol/wire.md 6.5). A dealer's number is its position in the old cluster. A
-//! member's number is its share number in the new cluster, minus one. The two numbers differ when operators leave.
+//! A *dealer* hands out shares, and a *member* receives them. On the wire, each role has its own numbering, which starts at 0
+//! (docs/protocol/wire.md 6.5). A dealer's number is its position in the old cluster. A member's number is its share number in the new
+//! cluster, minus one. So when operators leave, one operator can have two different numbers.
 
 use sha2::{Digest as _, Sha256};
 
 use super::Digest;
 
-/// An operator's ephemeral key, which is used for only one ceremony.
+/// The public keys that an operator announces: an ephemeral key for this ceremony only, and the keys of any old shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PedersenKeys {
     /// The public key: a compressed point.
@@ -25,7 +26,8 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The shares about which members complained.
     Justifications(Justifications),
-    /// The public key of a member's new share, which also identifies the validator. An operator that is leaving sends `None`.
+    /// The public key of a member's new share. The message names no validator, so the receiver compares the key with the keys that it
+    /// expects. An operator that is leaving sends `None` once per validator, and the receiver only counts those messages.
     ShareKey(Option<[u8; 48]>),
 }
 

@@ -6,7 +6,8 @@
 //! 3. Justifications   An accused dealer reveals the disputed shares. A member adopts a valid revealed share.
 //!                     An invalid revealed share proves that the dealer is at fault.
 //! 4. ShareKey         Each member sends the public key of its new share.
-//!                     If a dealer sent different commitments to two members, they expect different keys, and so notice.
+//!                     This exposes a dealer that sent different commitments to two members: each of the two then
+//!                     computes a different key for the other than the other announces.
 //! ```
 
 use std::collections::BTreeMap;
@@ -73,28 +74,34 @@ impl Instance {
             None => Polynomial::random(plan.threshold(), randomness)?,
         };
         let commitment = polynomial.commitment()?;
+
+        // Encrypt a share for each other member.
         let mut deals = Vec::new();
         for member in plan.members().iter().filter(|member| **member != plan.me()) {
-            let share = polynomial.share(plan.share_of(*member).expect("a member has a share"))?;
+            let member_share = polynomial.share(plan.share_of(*member).expect("a member has a share"))?;
             // Each pair of a validator and a member gets its own random stream. The member's peer index fills the lowest byte.
             let stream_number = (self.validator << 8) | u32::from(member.0);
             let sealed = ecies::encrypt(
-                &share,
+                &member_share,
                 &ceremony_keys.keys[member],
                 &mut seed.stream("envelope", stream_number),
             )?;
             deals.push(Deal { member: member_number(plan, *member), sealed });
         }
-        let points = commitment.points().iter().map(PublicKey::to_bytes).collect();
+
+        // Build and sign the message.
+        let encoded_commitment = commitment.points().iter().map(PublicKey::to_bytes).collect();
         let dealer = plan.me().0.into();
         let session = self.session;
-        let mut message = Deals { dealer, deals, commitment: points, session, signature: [0; 96] };
+        let mut message =
+            Deals { dealer, deals, commitment: encoded_commitment, session, signature: [0; 96] };
         let digest = message.digest();
         message.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
-        let share = plan.share_of(plan.me()).map(|own| polynomial.share(own)).transpose()?;
-        self.received
-            .deals
-            .insert_if_absent(plan.me(), Recorded { digest, content: ReceivedDeal { commitment, share } });
+
+        // Record our own deal as if we had received it. A dealer that is leaving the cluster gets no share.
+        let own_share = plan.share_of(plan.me()).map(|own| polynomial.share(own)).transpose()?;
+        let own_deal = ReceivedDeal { commitment, share: own_share };
+        self.received.deals.insert_if_absent(plan.me(), Recorded { digest, content: own_deal });
         self.polynomial = Some(polynomial);
         self.send(plan, PedersenMessage::Deals(message), out);
         Ok(())
@@ -241,12 +248,13 @@ impl Instance {
     /// Computes the validator's public keys and our secret share from the dealers' commitments and shares. Call this only once every dealer
     /// has given this node a valid share.
     fn compute_keys(&self, plan: &Plan) -> Result<Keys, bls::Error> {
+        // The caller has checked that no dispute is open ("settled"), so every deal has a valid share for this node.
         let own_share = |deal: &Recorded<ReceivedDeal>| {
             deal.content.share.clone().expect("settled: all shares are right")
         };
         let (commitment, secret) = match plan.cluster_to_reshare() {
-            // A resharing interpolates between dealers. All operators must pick the same dealers, so take the first `old.threshold` by
-            // number.
+            // A resharing interpolates between `old.threshold` dealers. All operators must pick the same dealers, so take the dealers with
+            // the lowest indices.
             Some(old) => {
                 let mut commitments = Vec::new();
                 // The exact capacity prevents a reallocation, which would leave copies of the shares in freed memory.

@@ -90,7 +90,8 @@ impl Received {
     pub(super) fn accusations(&self) -> BTreeMap<PeerIndex, Vec<PeerIndex>> {
         let mut accusations: BTreeMap<PeerIndex, Vec<PeerIndex>> = BTreeMap::new();
         for (member, response) in self.responses.iter() {
-            for dealer in &response.content {
+            let accused_dealers = &response.content;
+            for dealer in accused_dealers {
                 accusations.entry(*dealer).or_default().push(member);
             }
         }

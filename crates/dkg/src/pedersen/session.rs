@@ -22,7 +22,7 @@ pub(super) fn session<'a>(
         walker.put_bytes(&key.to_bytes());
         walker.merkleize(start);
     }
-    // The list's length is also its SSZ limit, so the list cannot exceed the limit.
+    // `merkleize_list` fails only if the list is longer than its limit. Here both are `count`, so it cannot fail.
     walker.merkleize_list("nodes", list, count, count).expect("the list is as long as it is");
     walker.root()
 }

@@ -150,7 +150,7 @@ impl Change {
 }
 
 impl Plan {
-    /// A ceremony that changes a running cluster.
+    /// Plans a ceremony that changes a running cluster.
     ///
     /// # Errors
     /// The change is impossible, or this node does not take part in it.
@@ -164,8 +164,9 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        // `dealers` fails if too few holders of old shares take part. That error is returned further below.
-        let enough_dealers = outcome.dealers(old_threshold);
+        // Check that enough holders of old shares take part. A failure is returned only further below, because a problem with this node's
+        // own shares is reported first.
+        let dealer_check_result = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
         let Some((&me, _)) = own_node else {
@@ -173,8 +174,7 @@ impl Plan {
         };
         let old_position = if joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
-        // A problem with this node's own shares is reported before a lack of dealers.
-        enough_dealers?;
+        dealer_check_result?;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
         let old = Box::new(OldCluster {

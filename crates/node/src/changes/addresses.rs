@@ -1,8 +1,8 @@
-//! The peers' addresses across changes of the operators.
+//! Keeps the peers' addresses correct when operators join or leave.
 //!
 //! `--p2p-peers` names operators by their position, and a change can shift the positions. The node cannot rewrite that flag, whose value
-//! may come from a service unit or a container's environment. So the node keeps a file. The file lists by node key the addresses of
-//! operators that are new or have a new position. It also lists the flag's outdated entries, which the node ignores.
+//! may come from a service unit or a container's environment. So the node keeps a file with two lists. The first has the addresses of new
+//! and moved operators, indexed by their node keys. The second has the flag's outdated entries, which the node ignores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -39,8 +39,8 @@ pub(crate) fn have_operators_changed(config: &Config) -> bool {
     config.data.path(names::PEER_ADDRESSES).exists()
 }
 
-/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses, unless a change has given
-/// the entry's position to another operator.
+/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses. But such an entry names its
+/// operator by position, so it is ignored once a change has given that position to another operator.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_flag(&config.p2p_peers, operators)
 }
@@ -113,7 +113,8 @@ impl AddressFile {
 
     /// Returns the addresses at which to dial the operators. `flag` is the value of `--p2p-peers`.
     ///
-    /// The flag's entries count unless they are outdated. An operator without such an entry gets its valid addresses from this file.
+    /// Uses the flag's entries, except the outdated ones. If that leaves an operator without an address, uses the valid addresses that
+    /// `self` stores for that operator.
     fn merge_with_flag(&self, flag: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut addresses: Vec<_> =
             flag.iter().filter(|entry| !self.outdated.contains(&flag_entry(entry))).cloned().collect();
@@ -135,23 +136,24 @@ impl AddressFile {
 
     /// Returns the address file as it must be after the operators change from `before` to `after`. `flag` is the value of `--p2p-peers`.
     ///
-    /// Each entry of the flag names an operator by its position. The entry becomes outdated if that position goes to another operator. Each
-    /// address of a remaining operator is stored, unless the flag still supplies it.
+    /// Each entry of the flag names an operator by its position. The entry becomes outdated if that position goes to another operator. The
+    /// new file stores the addresses that the flag does not provide, for all operators that stay.
     fn after_change(&self, flag: &[PeerAddress], before: &[Operator], after: &[Operator]) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);
+        // `outdated` lists entries of the flag as text. `flag_entry` converts an entry to that text.
         let mut outdated = self.outdated.clone();
         outdated.extend(flag.iter().filter(|entry| has_moved(entry)).map(flag_entry));
         let mut addresses = ByNode::new();
-        for entry in self.merge_with_flag(flag, before) {
-            let is_supplied_by_flag = flag.contains(&entry) && !outdated.contains(&flag_entry(&entry));
-            if is_supplied_by_flag {
+        for dialled in self.merge_with_flag(flag, before) {
+            let is_still_in_flag = flag.contains(&dialled) && !outdated.contains(&flag_entry(&dialled));
+            if is_still_in_flag {
                 continue;
             }
-            let Some(node) = node_at(before, entry.peer) else { continue };
+            let Some(node) = node_at(before, dialled.peer) else { continue };
             let stays_in_cluster = after.iter().any(|operator| node_key(operator) == node);
             if stays_in_cluster {
-                addresses.entry(node).or_default().push(entry.address);
+                addresses.entry(node).or_default().push(dialled.address);
             }
         }
         AddressFile { addresses, outdated }

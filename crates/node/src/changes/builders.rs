@@ -11,8 +11,8 @@ pub(super) fn own_report(context: &Context) -> BuilderReport {
     BuilderReport::new(builders.list(), &builders.own)
 }
 
-/// Adopts a newer list of builders if enough peers report it. Updates the status with the peers whose builders differ, and with whether
-/// builders are wanted but neither the cluster nor this node's settings list any.
+/// Adopts a newer list of builders if enough peers report it. Then updates two facts in the status: which peers use different builders, and
+/// whether the node wants builders but has none.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     let present_list = builders.list();

@@ -107,7 +107,7 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // The operator can supply another operator's copy of the new lock, if this node has missed the end of the ceremony.
+        // If this node has missed the end of the ceremony, its operator can get the new lock from a peer and copy it to this path.
         let has_supplied_lock = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
             return self.poll_task(has_supplied_lock);
@@ -118,6 +118,7 @@ impl Ceremony {
         };
         // Without a journal, the ceremony has either ended or not started yet.
         if !self.has_journal() {
+            // The ceremony has already given this node its new lock.
             if self.has_new_lock() {
                 return None;
             }
@@ -130,9 +131,14 @@ impl Ceremony {
         }
         if Instant::now() >= self.resume_at {
             let context = Arc::clone(&self.context);
-            let text = Arc::clone(&self.text);
-            let task =
-                take_part(context, entry.id, entry.content().clone(), self.is_called_off.clone(), text);
+            let status_text = Arc::clone(&self.text);
+            let task = take_part(
+                context,
+                entry.id,
+                entry.content().clone(),
+                self.is_called_off.clone(),
+                status_text,
+            );
             self.running =
                 Some(Running { task: AbortOnDropHandle::new(tokio::spawn(task)), has_supplied_lock });
         }
@@ -199,6 +205,9 @@ impl Ceremony {
 }
 
 /// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
+///
+/// The first remedy is to copy the lock from another operator. If nobody has the lock, every operator stops its node and runs `phalanx
+/// slashing resume --no-new-shares`. The nodes may start again only after all operators have run that command.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -207,8 +216,10 @@ fn missing_lock_advice(context: &Context) -> String {
     )
 }
 
-/// Runs this node's part of the ceremony. Returns `None` if the node has got the new lock, and [`Ended::Left`] if the ceremony has removed
-/// this node's operator.
+/// Runs this node's part of the ceremony, which `call_off` cancels. A successful ceremony has two possible results:
+///
+/// - `None`: this node has got the new lock.
+/// - [`Ended::Left`]: this node's operator has left the cluster, and so gets no lock.
 async fn take_part(
     context: Arc<Context>,
     id: Id,
@@ -225,8 +236,9 @@ async fn take_part(
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &text);
-    let outcome =
-        ceremony::in_subprotocol(options, subprotocol, &mut report, CancellationToken::new()).await?;
+    // The ceremony also takes a token that interrupts it. That is not needed here, because the caller can abort this task.
+    let never_cancelled = CancellationToken::new();
+    let outcome = ceremony::in_subprotocol(options, subprotocol, &mut report, never_cancelled).await?;
     let has_new_lock = outcome.is_some();
     if has_new_lock {
         return Ok(None);
@@ -305,6 +317,7 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // A newcomer runs no doppelganger check, and signs at once. The other nodes would conclude from its signatures that the cluster has
     // passed the check, and would end their own checks early.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
+    // `wait` is set while this node's doppelganger check is unfinished. In the error text, "its" means this node's.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
     if adds_operators && is_doppelganger_check_running {
         return Err(ceremony_error(
@@ -334,7 +347,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         check_ready_for_ceremony(context, content)?;
     }
     let Some(change) = content.ceremony().map_err(|why| ceremony_error(&why))? else {
-        // The suggestion keeps the lock, so there is no ceremony to hold.
+        // This kind of change leaves the cluster lock as it is, so it needs no ceremony.
         return Err(ceremony_error(&"the change needs none"));
     };
     let own_share = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
@@ -369,8 +382,8 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         plan,
         journal_file: lock_rotation.journal(),
         output_directory: lock_rotation.output(),
-        // All nodes restart with their new keystores at the same moment, and the cluster cannot sign until they are decrypted. With this
-        // protection, one key derivation opens all keystores.
+        // `Pbkdf2Together` lets one key derivation open all keystores. Speed matters, because all nodes restart with their new keystores at
+        // the same moment, and the cluster cannot sign until they are decrypted.
         protection: custody::Protection::Pbkdf2Together,
         passphrase,
         charon_version: CharonVersion::V1_11,

@@ -38,13 +38,15 @@ pub(crate) struct Context {
     pub(crate) ledger: CustodyHandle,
     /// The connection to the keeper, which is the process that holds the key shares and the ledger.
     pub(crate) keeper: Link,
-    /// The reason why the node runs outside its sandbox, in the same process as the key shares. `None` if the node runs in the sandbox.
+    /// Why the node is *open*, which means unconfined: it runs without a sandbox, in the same process as the key shares. `None` if the node
+    /// is confined.
     pub(crate) open: Option<UnconfinedReason>,
     pub(crate) ends: KnownEnds,
     pub(crate) heard: Heard,
     /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,
-    /// The last epoch of the key shares, once the board shows that the cluster goes on without this operator.
+    /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports on a suggested change show
+    /// that this operator was removed.
     pub(crate) leaves_after: Mutex<Option<Epoch>>,
     /// What the node waits for after a ceremony, in words.
     pub(crate) waiting: Mutex<Option<String>>,

@@ -17,7 +17,7 @@ pub(crate) struct KnownEnds {
 }
 
 impl KnownEnds {
-    /// Reads the node's proofs from the data directory.
+    /// Reads the file of *ends*, which are this node's proofs that locks were replaced. The file also lists the abandoned (*void*) changes.
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
@@ -25,7 +25,8 @@ impl KnownEnds {
         // include, so that it lists the abandoned changes too.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
-            known.write_to_disk(&known.ends.borrow(), true);
+            let is_first_attempt = true;
+            known.write_to_disk(&known.ends.borrow(), is_first_attempt);
         }
         Ok(known)
     }
@@ -47,11 +48,13 @@ impl KnownEnds {
         outcome
     }
 
-    /// Copies the reports of finished changes from the board, because the board is deleted at the switch to the next lock.
+    /// Saves the evidence of finished changes from the `board`, which is the list of suggested changes. The board is deleted when the node
+    /// restarts with the next lock, but the evidence must stay.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        // Only removals of operators are needed. Every removal makes new shares, and `add_evidence` drops the other suggestions.
-        let removals = board.suggestions_with_new_shares().cloned().collect();
-        let evidence = Evidence { reports: board.reports(), removals };
+        // The evidence consists of the operators' reports that a change has finished, and of the suggestions that remove operators. Every
+        // removal makes new shares. So pass all suggestions with new shares, and let `add_evidence` pick the removals.
+        let possible_removals = board.suggestions_with_new_shares().cloned().collect();
+        let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
         // This node's report on the board covers only the present lock. A peer may still run a former lock with the same key shares, and
@@ -70,7 +73,9 @@ impl KnownEnds {
         self.ends.send_if_modified(|proofs| {
             let has_changed = modify(proofs);
             if has_changed || self.needs_write.load(Ordering::SeqCst) {
-                self.write_to_disk(proofs, has_changed);
+                // Without a change, this write only retries a failed one. A failed retry is not logged again.
+                let is_first_attempt = has_changed;
+                self.write_to_disk(proofs, is_first_attempt);
             }
             has_changed
         });

@@ -143,8 +143,8 @@ impl Exchange {
 
     /// Asks each connected peer whose pause is over for the statements that this node lacks.
     ///
-    /// The question lists this node's statements. A peer that sees a new statement in that list asks for it in turn. So whenever this node
-    /// gets a new statement, the pauses of all peers are cut short.
+    /// The question lists this node's statements, so it also announces them: a peer that sees a new statement there asks for it in turn.
+    /// Whenever this node gets a new statement, it therefore shortens all pauses, to spread the news quickly.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

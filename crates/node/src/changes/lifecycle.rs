@@ -26,7 +26,8 @@ use crate::RestartReason;
 /// The pause between two readings of the data directory. The node has to poll, because the operator's commands only write files.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Drives the node lifecycle until the task is aborted. `brake` carries the engine's latest state of the brake.
+/// Drives the node lifecycle until the task is aborted. Through `brake`, the engine reports the slashed validators that make it halt
+/// signing.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
     mut brake: watch::Receiver<BrakeRecord>,
@@ -42,16 +43,16 @@ pub(super) async fn run(
     let mut jobs = Jobs::new(Arc::clone(&recovery));
     let mut texts = Texts::new(Arc::clone(&recovery));
     let mut replacement_proofs = context.ends.watch();
-    // A `Reading` is a snapshot of the node's state on disk. `read` waits for `pause`, and then takes a snapshot.
-    let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
+    // A `Reading` is a snapshot of the node's state on disk.
+    let snapshot_after = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
-    let mut reading = read(Duration::ZERO).await;
-    let mut next_reading = read(PAUSE);
+    let mut snapshot = snapshot_after(Duration::ZERO).await;
+    let mut next_snapshot = snapshot_after(PAUSE);
     loop {
         let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
             now: context.clock.now(),
             unix_s: unix_now(),
-            disk: &reading.disk,
+            disk: &snapshot.disk,
             ends: &replacement_proofs.borrow_and_update().clone(),
             operators: &context.heard.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
@@ -59,29 +60,29 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // The host announces three facts to the peers: whether the key shares have a last epoch (`promised`), whether they are in a backup,
-        // and the next lock.
-        let do_shares_expire = reading.disk.promised.is_some() || findings.shares.last_epoch().is_some();
+        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next. Both the disk and the host
+        // call shares with a last epoch "promised".
+        let do_shares_expire = snapshot.disk.promised.is_some() || findings.shares.last_epoch().is_some();
         context.host.set_promised(do_shares_expire);
-        context.host.set_backup(reading.disk.has_backup);
-        context.host.set_next_lock(reading.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
+        context.host.set_backup(snapshot.disk.has_backup);
+        context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
         jobs.keep_only(&actions);
         for action in actions {
             carry_out(action, &context, &mut jobs, &engine).await;
         }
-        texts.show(findings, &reading, &jobs);
+        texts.show(findings, &snapshot, &jobs);
         // A switch must happen at a precise moment between two slots. So disk reads and jobs run in the background, and never delay a step.
         tokio::select! {
-            fresh = &mut next_reading => {
+            fresh = &mut next_snapshot => {
                 // If the ledger could not be asked this time, keep the last epoch from the previous snapshot.
-                reading = fresh.with_last_epoch_fallback(&reading);
-                next_reading = read(PAUSE);
+                snapshot = fresh.with_last_epoch_fallback(&snapshot);
+                next_snapshot = snapshot_after(PAUSE);
             }
             () = sleep_until_wake(&context, wake) => {}
             () = jobs.finish_one() => {
                 // The job may have verified the next lock, which the next step should know before the disk is read again.
-                if reading.disk.next.is_some() {
-                    reading.disk.next = recovery.locks.next().map(|(_, next)| next);
+                if snapshot.disk.next.is_some() {
+                    snapshot.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }
             }
             Ok(()) = replacement_proofs.changed() => {}

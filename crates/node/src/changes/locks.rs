@@ -62,9 +62,10 @@ impl Locks {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?
         {
-            let never_verified = None;
-            self.set_next(next, never_verified);
+            let verified_stamp = None;
+            self.set_next(next, verified_stamp);
         }
+        // A *stamp* is the modification time and the length of the lock's file. A different stamp means that the file has changed.
         let current_stamp = read_stamp(lock_rotation);
         if let Some(loaded) = &mut *self.next.lock() {
             loaded.facts.is_verified = current_stamp.is_some() && loaded.verified_stamp == current_stamp;

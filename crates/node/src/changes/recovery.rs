@@ -51,7 +51,8 @@ pub(super) struct RecoveryProtocol {
 /// and briefly connects to the nodes that are absent or removed.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // `with_meetings` makes a peer with other key shares count as connected too.
+    // The *carrier* lets this protocol use the node's existing connections. Those normally exclude a peer whose key shares differ from this
+    // node's. `with_meetings` includes such a peer, because one of the two nodes is outdated and needs this protocol.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -130,20 +131,27 @@ impl RecoveryProtocol {
     }
 
     /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
-    fn answer(&self, from: &NodePublicKey, question: &[u8]) -> Option<Vec<u8>> {
-        match serde_json::from_slice(question).ok()? {
+    fn answer(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
+        match serde_json::from_slice(request).ok()? {
+            // The peer asks whether `locks` were replaced. Send this node's proofs, and list the locks for which this node wants a proof in
+            // return.
             Request::News(locks) => {
-                // `ends` holds this node's proofs that locks were replaced. Send the proofs for the requested `locks`, and list the locks
-                // for which this node wants a proof in return.
-                let ends = self.context.ends.watch().borrow().clone();
-                let evidence = ends.evidence(&locks);
-                let unsettled = ends.questions();
-                serde_json::to_vec(&News { evidence, unsettled, ..self.parcels.news(from) }).ok()
+                let own_proofs = self.context.ends.watch().borrow().clone();
+                let evidence = own_proofs.evidence(&locks);
+                let locks_without_proof = own_proofs.questions();
+                serde_json::to_vec(&News {
+                    evidence,
+                    unsettled: locks_without_proof,
+                    ..self.parcels.news(from)
+                })
+                .ok()
             }
+            // The peer delivers proofs that locks were replaced.
             Request::Ends(evidence) => {
                 self.store_proofs(from, &evidence);
                 Some(Vec::new())
             }
+            // The peer asks this node to store a parcel, which is an encrypted backup of the peer's key shares.
             Request::Keep(parcel) => self.parcels.store_peer_parcel(from, &parcel).map(|()| Vec::new()),
             Request::Parcel(lock) => self.parcels.get(from, lock).map(|parcel| parcel.to_json()),
             Request::Lock { hash, offset } => self.parcels.lock_part(from, hash, offset),
@@ -198,7 +206,8 @@ impl RecoveryProtocol {
         Some(response)
     }
 
-    /// Stores another node's proofs that locks were replaced. If the proofs are forged, warns once per sender.
+    /// Stores another node's `evidence` that locks were replaced. The evidence consists of the operators' signed reports. If it is forged,
+    /// warns once per sender. The warning calls the replacement of a lock its "end".
     fn store_proofs(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;

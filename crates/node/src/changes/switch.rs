@@ -33,7 +33,8 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Refuses the start of a node whose operator has left, or makes the switch that was due while the node did not run.
+/// Runs at the node's start. Refuses the start if the operator has left the cluster. Otherwise installs the next cluster lock, if that lock
+/// became due while the node was stopped.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
@@ -41,7 +42,8 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
             // The node may have been killed before it archived its key shares, so that step is repeated.
             let lock = cluster_files::load_lock(config.data.lock())?;
             let key = cluster_files::load_key(&config.private_key_file)?;
-            lock_rotation::leave(&config.replaced_paths(), &lock, &key.public_key())?;
+            let files_in_use = config.replaced_paths();
+            lock_rotation::leave(&files_in_use, &lock, &key.public_key())?;
             Err(Error::Left)
         }
         FirstAction::Switch => to_next_lock(config),
@@ -134,10 +136,10 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the marker which says that the key shares are unused, so that no later start counts as the first. Call this after
-    /// [`FirstStart::wait`].
+    /// Consumes the first start: durably deletes the file that marks the key shares as unused. No later start then counts as the first.
+    /// Call this after [`FirstStart::wait`].
     ///
-    /// If the node may skip the rollback check of its ledger, returns the time from which that applies.
+    /// Returns the time from which the node may trust its ledger without a rollback check. `None` means that the check is needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

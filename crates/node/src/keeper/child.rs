@@ -1,4 +1,5 @@
-//! The process of a confined node: how the keeper starts and serves it, and how that process confines itself.
+//! A confined node runs as a child process of the keeper. This module starts the child, serves its requests, and contains the code with
+//! which the child confines itself.
 //!
 //! The child's standard input is the socket for requests, and its standard output is the socket to the file broker. Its standard error is a
 //! pipe for the log.
@@ -27,7 +28,8 @@ use crate::Config;
 const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_ RES_OPTIONS LOCALDOMAIN LD_ MALLOC_ GLIBC_TUNABLES \
                          RUST_ TOKIO_ NO_COLOR FAKETIME FAKETIME_";
 
-/// How long the node may take to stop. The node may need to finish a block proposal, but the packaged service is killed after 30 seconds.
+/// How long the node may take to stop, for example to finish a block proposal. The packaged service is killed by its service manager 30
+/// seconds after a stop request, so this timeout has to be shorter.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long the process may take to exit after it has closed its sockets.
@@ -61,6 +63,7 @@ pub(crate) async fn run(
     keeper: Link,
     stop: &CancellationToken,
 ) -> io::Result<String> {
+    // The child inherits its ends of these two sockets as its standard input and output, and the log's pipe as its standard error.
     let (requests, their_requests) = UnixStream::pair()?;
     let (broker, their_broker) = confinement::broker_pair()?;
     let (log, their_log) = io::pipe()?;
@@ -93,7 +96,7 @@ pub(crate) async fn run(
     let mut requests = tokio::net::UnixStream::from_std(requests)?;
     // A failed write means that the child has already ended. The child's log then shows the cause.
     let _ = requests.write_all(&link::encode(&program.greeting)).await;
-    // Serve the requests in a spawned task. Tokio can run that task on the thread that receives a request, which saves waking this thread.
+    // Serve the requests in a spawned task, which is faster. Tokio's worker threads then handle a request without waking this thread.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let reason_if_service_fails = async {
         let failed_service = tokio::select! {
@@ -113,8 +116,8 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // Send the heartbeat from a spawned task, so that it continues even if this thread blocks, for example when it logs to a paused
-    // terminal.
+    // The child suspends itself if the keeper's heartbeat, the *pulse*, stops. Send the pulse from a spawned task, because this thread can
+    // block, for example when it logs to a paused terminal.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
@@ -157,6 +160,7 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
         }
         let is_new = logged_paths.insert(path.to_owned());
         if is_new {
+            // "So" means "in this way": the node may have a different right to the file than it asked for.
             tracing::warn!(
                 topic = "keeper",
                 ?path,

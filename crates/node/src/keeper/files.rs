@@ -9,8 +9,9 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// System files that the C library reads, mostly to resolve host names. A Landlock rule is bound to a file's inode, so it would stop
-/// applying when DHCP replaces the file. The broker therefore opens these files.
+/// System files that the C library reads, mostly to resolve host names. The broker opens them for the node.
+///
+/// A Landlock rule could allow direct access instead. But such a rule is bound to an inode, and stops applying when DHCP replaces the file.
 const SYSTEM_FILES: [&str; 10] = [
     "/etc/resolv.conf",
     "/etc/hosts",
@@ -24,7 +25,8 @@ const SYSTEM_FILES: [&str; 10] = [
     "/proc/sys/vm/overcommit_memory",
 ];
 
-/// The local services that the C library asks for host names: Avahi, systemd-resolved and the cache of names.
+/// The sockets of local services that resolve host names for the C library: Avahi, systemd-resolved and nscd. The paths are relative to
+/// `/run` or `/var/run`.
 const NAME_SERVICES: [&str; 3] = ["avahi-daemon/socket", "systemd/resolve/io.systemd.Resolve", "nscd/socket"];
 
 /// The paths that the node may read without the broker: its own `/proc` entries and executable, its CPU limits, and the libraries for name
@@ -79,7 +81,8 @@ impl Files {
                 (Access::Delete, _) => Right::Delete,
                 (Access::Write, Shape::File) => Right::Write,
                 (Access::Write, Shape::Directory) => Right::Directory,
-                // `Access::Parts` marks a directory whose files have different rights. `Files::right` decides those rights.
+                // The files in such a directory have different rights, which `Files::right` decides. This entry covers only the directory
+                // itself.
                 (Access::Parts, _) => Right::Directory,
             };
             if matches!((row.access, row.shape), (Access::Write, Shape::Directory)) {
@@ -87,6 +90,8 @@ impl Files {
             }
             rights_by_path.insert(path_of(row.name), right);
         }
+        // The node writes some files that the table does not list: the temporary file for the peers' watermarks, and the files that belong
+        // to the earnings.
         let watermarks = path_of(names::PEER_WATERMARKS);
         rights_by_path.insert(
             watermarks.parent().unwrap_or(&watermarks).join(names::PEER_WATERMARKS_DRAFT),
@@ -123,6 +128,7 @@ impl Files {
             return Some(Right::Write);
         }
         // A file is replaced by renaming a temporary file, its *draft*. The node may write the draft of any file that it may write.
+        // If `name` is the name of a draft, `drafted` returns the name of the file that the draft will replace.
         let target_of_draft = store::directory::drafted(name).map(|target_name| parent.join(target_name));
         let is_draft_of_writable =
             target_of_draft.is_some_and(|file| self.rights_by_path.get(&file) == Some(&Right::Write));
@@ -134,7 +140,8 @@ impl Files {
             return Some(Right::Directory);
         }
         if grandparent == Some(&self.changes) {
-            // A consent file proves the operator's approval, so the confined node must not be able to write a consent file.
+            // A consent file proves the operator's approval, so the confined node must not be able to write one. Deleting cannot forge an
+            // approval, and the node deletes the consents of closed suggestions.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
         // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
@@ -162,13 +169,13 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
     files
 }
 
-/// Returns the paths that a node may read without the broker. Leaves out a path if the node's own files or one of `secrets` lie at or below
-/// it.
+/// Returns the system paths that a node may read without the broker. Leaves out any path that contains the node's own files or one of
+/// `secrets`.
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    // A path may not exist yet, so resolve the links of its nearest existing ancestor. Every existing directory above the path also
-    // contains that ancestor, so the ancestor can stand for the path.
+    // The test below compares paths with their links resolved, which works only for existing paths. If a protected path does not exist yet,
+    // use its nearest existing ancestor. A system path that contains the one also contains the other.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
     let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();

@@ -29,7 +29,7 @@ pub(crate) struct Keystores {
     directory: KeystoreDirectory,
     count: usize,
     /// One error for each file in the directory that is not used as a keystore.
-    unused: Vec<SignerFileError>,
+    file_errors: Vec<SignerFileError>,
     keyring: NodeKeyring,
 }
 
@@ -37,8 +37,9 @@ impl Keystores {
     /// Reads the keystores without decrypting them. An unusable file is logged and skipped.
     ///
     /// # Errors
-    /// The directory cannot be read, has no keystore of this node, or contains a validator's whole key. A wrong passphrase can also be an
-    /// error. A whole key must never sign while the cluster runs.
+    /// - The directory cannot be read, or has no keystore of this node.
+    /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
+    /// - All keystores need the passphrase, and it is missing or wrong. This is not checked if the directory has `keystore-*` files.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -46,25 +47,25 @@ impl Keystores {
     ) -> Result<Keystores, Error> {
         let keyring = NodeKeyring::new(shares);
         let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        let mut unused: Vec<SignerFileError> = broken;
+        let mut file_errors: Vec<SignerFileError> = broken;
         let mut count = 0;
         for (path, declared) in found.declared() {
             // A keystore that declares no public key may be ours. Only decrypting it will tell.
             let mismatch = declared.and_then(|key| keyring.validator_of(&key).err());
-            let Some(why) = mismatch else {
+            if let Some(why) = mismatch {
+                let is_whole_key = matches!(why, SignerFileError::WholeKey { .. });
+                let error = SignerFileError::InFile { path: path.to_owned(), why: Box::new(why) };
+                if is_whole_key {
+                    return Err(error.into());
+                }
+                file_errors.push(error);
+            } else {
                 count += 1;
-                continue;
-            };
-            let is_whole_key = matches!(why, SignerFileError::WholeKey { .. });
-            let error = SignerFileError::InFile { path: path.to_owned(), why: Box::new(why) };
-            if is_whole_key {
-                return Err(error.into());
             }
-            unused.push(error);
         }
         if count == 0 {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
-            return Err(unused.into_iter().next().unwrap_or_else(none).into());
+            return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
         // If all keystores depend on the passphrase, fail early when it is wrong. The exception is a directory with `keystore-*` files at
         // its top level, because earlier releases let the node start even if such files did not decrypt.
@@ -80,8 +81,8 @@ impl Keystores {
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
             return Err(Error::Setting { flag: "--validator-keys-password-file", why });
         }
-        unused.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
-        Ok(Keystores { directory: found, count, unused, keyring })
+        file_errors.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
+        Ok(Keystores { directory: found, count, file_errors, keyring })
     }
 
     /// Gives the keyring to `custody`, which can sign with each key share as soon as the share is decrypted.
@@ -89,13 +90,13 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. If any validator is left without a key share, returns the errors of
-    /// the unusable keystores. A keystore that is simply absent causes only a warning, so the list can be empty even then.
+    /// Decrypts all keystores, to test whether the node could start. Returns the errors of the unusable keystores, but only if some
+    /// validator is left without a key share. An absent keystore causes a warning and no error.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
         // Begin with the errors from reading the files, and add the errors from decrypting them.
-        let failures = parking_lot::Mutex::new(self.unused);
+        let failures = parking_lot::Mutex::new(self.file_errors);
         self.keyring.fill(&self.directory, 1, |added| failures.lock().extend(added.err()));
         let missing = self.keyring.missing().len();
         if missing == 0 {
@@ -163,6 +164,7 @@ impl Keystores {
             if reported_at.elapsed() >= BETWEEN_REPORTS {
                 *reported_at = Instant::now();
                 let ready = decrypted_count.load(Ordering::Relaxed);
+                // The keystores that are already decrypted can sign, while the others are still being decrypted.
                 tracing::info!(
                     topic = "sign",
                     ready,
@@ -180,6 +182,7 @@ impl Keystores {
         } else if ready == 0 {
             tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED);
         } else {
+            // Some validators have no usable key share on this node.
             tracing::warn!(
                 topic = "sign",
                 ready,

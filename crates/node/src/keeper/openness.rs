@@ -33,7 +33,8 @@ pub enum UnconfinedReason {
     KeyManager,
     /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
     Pipe,
-    /// The operator has approved a key ceremony, and the node has not yet switched to the new cluster lock.
+    /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from the operator's approval until the node
+    /// runs with the new cluster lock.
     Ceremony,
     /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. Those shares would pass through
     /// the node, and a confined node must never see key shares.
@@ -49,13 +50,15 @@ impl UnconfinedReason {
         UnconfinedReason::decide(config, confinement::obstacle)
     }
 
-    /// Works like [`UnconfinedReason::of`]. `obstacle` returns why the system cannot confine a process, or `None` if it can.
+    /// Returns the reason why the node has to run unconfined, or `None` if it runs confined. `obstacle` tests the system, and returns why
+    /// it cannot confine a process.
     fn decide(
         config: &Config,
         obstacle: impl FnOnce() -> io::Result<Option<String>>,
     ) -> Result<Option<UnconfinedReason>, Error> {
         if let Some(reason) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
+                // The settings contradict each other. The message says what would apply if `--require-confinement` were left out.
                 return Err(Error::Setting {
                     flag: "--require-confinement",
                     why: format!("without it, {reason}"),
@@ -63,9 +66,10 @@ impl UnconfinedReason {
             }
             return Ok(Some(reason));
         }
+        // A ceremony or a recovery needs the key shares, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let Some(why) = obstacle().map_err(Error::Confinement)? else {
-            // The system supports confinement.
+            // The system has no obstacle, so only a temporary reason can prevent confinement.
             return Ok(temporary_reason);
         };
         // A node that has run confined must not silently lose its confinement, because an intruder might have caused the obstacle.
@@ -73,7 +77,7 @@ impl UnconfinedReason {
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // A ceremony or a recovery runs unconfined on any system, so the obstacle does not matter for this start.
+        // With a temporary reason, this start would be unconfined anyway. So the obstacle is no error yet.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -85,11 +89,12 @@ impl UnconfinedReason {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
-        // A confined intruder could pose as the keymanager, and receive the keystores.
+        // The new keystores are sent to the keymanager over the network. An intruder in a confined node could pose as the keymanager and
+        // receive them. So confinement would not protect the key shares.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
-        // A special file may be a pipe. A pipe can be read only once, but both processes need these files.
+        // The keeper and a confined node both read these two files. A special file may be a pipe, which can be read only once.
         if is_special_file(config.data.lock()) || is_special_file(&config.private_key_file) {
             return Some(UnconfinedReason::Pipe);
         }
@@ -131,8 +136,8 @@ impl fmt::Display for UnconfinedReason {
     }
 }
 
-/// Whether the keeper and the node might not both be able to read `path`. That holds for anything but a regular file, and for a path that
-/// means something else in each process.
+/// Whether `path` is unsuitable for being read by two processes, the keeper and the node. That holds for anything but a regular file, and
+/// for a path that means something else in each process.
 fn is_special_file(path: &Path) -> bool {
     let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())

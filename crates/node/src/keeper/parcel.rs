@@ -13,8 +13,9 @@ use crate::changes::addresses;
 use crate::error::Failure;
 use crate::{Config, Error};
 
-/// Encrypts the key shares of the current lock, or of the next lock if `is_next`, to the recovery keys in `recipients`. This is slow,
-/// because it decrypts all keystores.
+/// Encrypts this node's key shares of `lock` to the recovery keys in `recipients`. This is slow, because it decrypts all keystores.
+///
+/// `is_next` says whether `lock` is the next lock or the current lock, and so in which directory its keystores are.
 pub(crate) fn seal(
     config: &Config,
     key: &NodeKey,
@@ -25,8 +26,8 @@ pub(crate) fn seal(
     let keystores = if is_next {
         LockRotation::of(&config.data).output().join(names::KEYSTORES)
     } else {
-        // `replaced_paths` names the files that are in use now, and that a change of the cluster would replace.
-        config.replaced_paths().keystores
+        let files_in_use = config.replaced_paths();
+        files_in_use.keystores
     };
     let passphrase = config.validator_keys_passphrase.clone();
     let sources = ShareSources { keystores: Some(keystores), passphrase, ..ShareSources::default() };

@@ -1,5 +1,7 @@
-//! Finds out whether the node's keystores need its passphrase. A cluster change protects the new keystores in the same way. The settings
-//! cannot tell, because the operator may have removed the passphrase since the node started.
+//! Decrypts the node's keystores, and finds out whether they need the passphrase.
+//!
+//! A cluster change encrypts the new keystores under the passphrase only if the present keystores need it. A configured passphrase does not
+//! prove that they do, because the operator may have re-encrypted them since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;
@@ -12,15 +14,15 @@ pub(crate) fn open_shares(
     lock: &Lock,
     own: ShareIndex,
 ) -> Result<(NodeShares, Option<Passphrase>), custody::Error> {
-    // Try without the passphrase first, to learn whether the keystores need it.
+    // Try without the passphrase first, to learn whether the keystores need it. `for_change` fails if the shares are only remote.
     let passphrase = sources.passphrase.take();
-    let mut shares = sources.for_change()?.shares_of_node(lock, own);
-    if shares.is_err() && passphrase.is_some() {
-        sources.passphrase = passphrase;
-        shares = sources.for_change()?.shares_of_node(lock, own);
+    let first_attempt = sources.for_change()?.shares_of_node(lock, own);
+    if first_attempt.is_ok() || passphrase.is_none() {
+        return Ok((first_attempt?, None));
     }
-    // The passphrase is back in `sources` only if the first attempt has failed.
-    Ok((shares?, sources.passphrase))
+    sources.passphrase = passphrase;
+    let shares = sources.for_change()?.shares_of_node(lock, own)?;
+    Ok((shares, sources.passphrase))
 }
 
 #[cfg(test)]

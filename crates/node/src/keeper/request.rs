@@ -14,21 +14,25 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or gives the operator's consent. During a ceremony, the ledger records a last epoch in which the old key
-/// shares may sign. No request can make or withdraw that record.
+/// No request returns a secret, or approves a change or an exit in the operator's name. A ceremony stores in the ledger the last epoch in
+/// which the old key shares may sign. No request can set or withdraw a ceremony's last epoch.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
     Custody(custody::request::Request),
-    /// Read the keystores, and check that a ledger can be opened. Allowed only once. The payload contains the secret identity key, so it is
-    /// never sent over a socket.
+    /// Read the keystores, and check that a ledger can be opened. Allowed only once.
+    ///
+    /// The preloaded files contain the secret identity key, so serialization skips them. They reach the keeper only if the node runs in the
+    /// keeper's own process.
     Prepare(#[serde(skip)] PreloadedFiles),
     /// Reports that the node has bound its ports.
     Prepared,
     /// Begin decrypting the keystores early, to make the start faster. This request is optional.
     DecryptAhead,
-    /// Open the ledger. Allowed only once. `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with
-    /// new key shares. `is_unused` means in addition that no process can have signed with them yet.
+    /// Open the ledger. Allowed only once.
+    ///
+    /// `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with new key shares. `is_unused` means
+    /// that no process can have signed with these new shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Wait until the progress of decryption differs from the given value, and then return the validators whose key shares are decrypted.
     /// With `None`, return at once.
@@ -77,11 +81,11 @@ pub(crate) enum Answer {
 /// How far the keystores are decrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// How many times the keeper has notified the node that more key shares are usable.
+    /// A counter that rises when more key shares have become ready for use. Only its change matters, which wakes the node.
     pub(crate) uses: u64,
     /// How many times the keeper has logged the progress.
     pub(crate) reports: u64,
-    /// Whether at least one key share is usable. `None` until decryption has finished.
+    /// The result of the decryption: true if at least one keystore has opened. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,
 }
 

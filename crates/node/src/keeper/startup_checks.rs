@@ -1,5 +1,8 @@
-//! Prepares the rollback check and the doppelganger check of a start. `change::start` decides which checks are needed, and the node runs
-//! them later. This module logs the decision, and updates the files that mark a check as pending.
+//! Prepares two checks that a node may need before it signs. The *rollback check* asks the peers whether the slashing ledger has lost
+//! records. The *doppelganger check* watches whether another client signs with the same keys.
+//!
+//! `change::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the files that
+//! mark a check as pending.
 
 use change::node_state::Watch;
 use change::start::{Circumstances, Precautions};
@@ -22,8 +25,8 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means in addition that no process can
-    /// have signed with them yet.
+    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that no process can have signed
+    /// with these new shares yet.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,
@@ -41,6 +44,7 @@ impl StartupChecks {
         );
         let is_flag_overruled = config.trusts_ledger && !precautions.trusts_ledger;
         if is_flag_overruled {
+            // The ledger may be incomplete in two cases: it was created when this node took over from Charon, or it comes from a backup.
             tracing::warn!(
                 topic = "witness",
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
@@ -55,13 +59,16 @@ impl StartupChecks {
     }
 }
 
-/// Returns whether this start runs a doppelganger check. Also updates the check's marker file, and tells the operator in the log.
+/// Returns whether the node has to run a doppelganger check. Also updates the file that marks the check as pending, and tells the operator
+/// in the log.
 fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precautions) -> Result<bool, Error> {
     let data = &config.data;
     let epochs = config.doppelganger_epochs;
     let runs_check = match precautions.watch {
+        // The operator has turned the check off.
         Watch::Skipped => {
-            // After a restore, the check also gives the node time to learn whether the cluster has replaced its key shares.
+            // A restored node also uses the check's time to learn whether the cluster has replaced its key shares. Warn that the node may
+            // now sign with expired shares.
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
@@ -76,6 +83,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         Watch::Needless => false,
         // An earlier start began a check, and did not finish it.
         Watch::GoesOn => true,
+        // `begin_doppelganger_check` decides, from the files in the data directory, whether another client may have used these keys.
         Watch::IfKeysWereSplit => {
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?
         }
@@ -83,6 +91,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     if runs_check && precautions.is_restored {
         tracing::info!(topic = "backup", "{}", telemetry::status::WAITS_AFTER_RESTORE);
     } else if runs_check {
+        // The message says that duties begin only after some epochs without a vote from another client.
         tracing::warn!(
             topic = "ledger",
             epochs,

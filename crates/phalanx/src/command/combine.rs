@@ -38,8 +38,10 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
         eprintln!("The whole keys are encrypted under the passphrase that was given last.");
     }
     let past_signing = history::of_nodes(&lock, &nodes)?;
-    // The list has one file if a signing history is known, and is empty otherwise.
-    let files: Vec<Artefact> = past_signing.history.iter().map(history_file).collect();
+    let files: Vec<Artefact> = match &past_signing.history {
+        Some(known_history) => vec![history_file(known_history)],
+        None => Vec::new(),
+    };
     // Handle signals only from here on. Before this point nothing is on disk, so a signal can simply end the program.
     let is_stopped = signals::stop_flag()?;
     directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
@@ -160,7 +162,9 @@ fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -
              key signs anything: stop all nodes with the newer shares for good, import what `phalanx slashing export` gives at each of \
              them, and wait until the chain has finalized an epoch that began after the last of them stopped."
         ),
+        // No signing history was found. This sentence follows the line about the whole keys, which "they" refers to.
         (None, _) => "Nothing is known here of what they have signed.".to_owned(),
+        // The history does not say which Ethereum network it belongs to, because a node records that only at its first start.
         (Some(interchange), _) if interchange.metadata.genesis_validators_root.is_zero() => format!(
             "{file} contains everything that these nodes allowed to be signed (EIP-3076), but no node has started \
              yet, so the network is missing: put its genesis_validators_root into the file (any beacon node returns \

@@ -84,7 +84,8 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
     require_runnable(network)
 }
 
-/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work.
+/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work. Such a network
+/// has other size limits for its blocks than the ones that Phalanx is built with.
 pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     if !network.can_be_run() {
         bail!("Phalanx cannot run validators on {} yet: its blocks have other sizes", network.name);
@@ -166,8 +167,8 @@ pub(super) fn now() -> anyhow::Result<u64> {
 /// Returns the signing history with which every new node starts. For existing keys, the history comes from `--signing-history`. For new
 /// keys, the history is empty.
 ///
-/// The operator is required to stop the old validator client before exporting its history. This function therefore treats an imported
-/// history as complete.
+/// An imported history is assumed to be complete, so nothing is added as a safety margin. The operator must therefore stop the old
+/// validator client before exporting the history.
 fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<Interchange> {
     let files = &arguments.signing_history;
     if files.is_empty() {
@@ -180,9 +181,10 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
         );
     }
-    // A history that names no network gets the cluster's genesis validators root.
+    // The history must belong to the cluster's network. If that network's genesis validators root is unknown, accept the history's root.
     let history_root = history.metadata.genesis_validators_root;
     let expected = cluster.network.genesis_validators_root().unwrap_or(history_root);
+    // A zero root means that the history names no network.
     if history_root.is_zero() {
         history.metadata.genesis_validators_root = expected;
     }
@@ -198,7 +200,7 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     histories::warn_of(&checked.conflicts);
     history.drop_empty();
     terminal::warn(split::examine_history(&history, cluster));
-    // A missing history could get a validator slashed, so the operator must confirm that such validators have never signed.
+    // A missing history could get a validator slashed. So the operator must confirm that the validators without one have never signed.
     let keys_with_history = history.keys();
     let without_history: Vec<_> =
         owner.validators.into_iter().filter(|key| !keys_with_history.contains(&key.0)).collect();
@@ -207,6 +209,7 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     Ok(history)
 }
 
+/// Tells the operator what the new cluster consists of, and what to do next.
 fn print_result(
     arguments: &CreateCluster,
     cluster: &cluster::NewCluster,
@@ -224,7 +227,8 @@ fn print_result(
     for (position, validator) in cluster.lock.validators.iter().enumerate() {
         lines.push(format!("  validator {}", validator.group_key));
         if !all_have_same_addresses && let Some(addresses) = definition.addresses_of(position) {
-            lines.push(format!("    {}", paid(addresses)));
+            let withdrawal_and_fee_addresses = paid(addresses);
+            lines.push(format!("    {withdrawal_and_fee_addresses}"));
         }
         if let Some(path) = keystores.get(position) {
             lines.push(terminal::one_line(&format!("    from {}", path.display())));
@@ -234,10 +238,8 @@ fn print_result(
     let advice_to_move =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
     lines.push(advice_to_move.to_owned());
-    if arguments.split_existing_keys {
-        lines.push(split::AFTERWARDS.to_owned());
-    } else {
-        lines.push(NOT_YET.to_owned());
-    }
+    // After a split, the original keys must never run again. With new keys, the deposits have to wait.
+    let final_advice = if arguments.split_existing_keys { split::AFTERWARDS } else { NOT_YET };
+    lines.push(final_advice.to_owned());
     terminal::say(&lines.join("\n"))
 }

@@ -23,14 +23,14 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Re-encrypts the keystores, under a passphrase if `encrypt` is given, and otherwise with a password file for each keystore.
+/// Changes how the keystores are protected. With `encrypt`, they all get one passphrase. Without it, each gets a password file instead.
 fn protect(
     place: &KeysPlace,
     encrypt: Option<&KeysEncrypt>,
     settings: &Settings,
 ) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
-        // Refuse while a lock rotation is pending, because the next lock's keystores would keep the old passphrase.
+        // Refuse while a change of the cluster is under way, because the next lock's keystores would keep the old passphrase.
         store::lock_rotation::LockRotation::of(&place.node.data()).require_no_change_under_way()?;
     }
     let from = &place.validator_keys_dir;
@@ -53,8 +53,8 @@ fn protect(
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
-            // The node may have kept keystores from before a change of the cluster. Convert those first. If the command is interrupted
-            // there, the current keystores still have the old passphrase, so the same command can be repeated.
+            // The node may still have the keystores of former cluster locks. Convert those first, and the current keystores last. After an
+            // interruption, the current keystores then still have the old passphrase, so the same command can be repeated.
             if settings.is_own_keystores(from) {
                 convert_former_keystores(place, old.as_ref(), new.as_ref())?;
             }
@@ -65,7 +65,10 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Re-encrypts the keystores that the node has kept from before changes of the cluster.
+/// Re-encrypts the keystores of the node's former cluster locks. Call this before the current keystores are converted.
+///
+/// If a directory fails, the error says that the current keystores are unchanged, and asks the operator to convert that directory
+/// separately.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -90,6 +93,8 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     let to = place.output_dir.as_deref().unwrap_or(from).display();
     let mut text = match new {
         None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
+        // The text never shows the passphrase. It only says where the passphrase came from, and how to give it to the node and to other
+        // commands.
         Some(new) => format!(
             "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
              shares are lost.\nFrom its next start on, the node needs it: from --validator-keys-password-file, from the systemd \
@@ -107,22 +112,22 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     terminal::say(&text)
 }
 
-/// Chooses the new passphrase. Reads it from `file` if that is given. Otherwise asks the operator, or reuses the `present` passphrase.
+/// Chooses the new passphrase. Reads it from `file` if that is given. Otherwise asks the operator, or reuses the `current` passphrase.
 fn new_passphrase(
     file: Option<&Path>,
-    present: Option<&Passphrase>,
+    current: Option<&Passphrase>,
     found: &KeystoreDirectory,
 ) -> anyhow::Result<Passphrase> {
     if let Some(path) = file {
         return passphrase::accept_new(Passphrase::read(path)?);
     }
-    // If only some keystores are under the present passphrase, put the others under that passphrase too. Also reuse it if there is no
-    // terminal to ask on.
-    let (with_password_file, _) = found.own_passwords();
-    if let Some(reused) = present
-        && (with_password_file > 0 || !passphrase::can_ask())
-    {
-        return passphrase::accept_new(reused.clone());
+    if let Some(current) = current {
+        // A keystore with a password file is not under the current passphrase yet. Extend that passphrase to such keystores. Also reuse it
+        // if there is no terminal to ask on.
+        let (with_password_file, _) = found.own_passwords();
+        if with_password_file > 0 || !passphrase::can_ask() {
+            return passphrase::accept_new(current.clone());
+        }
     }
     passphrase::choose("--new-password-file")
 }

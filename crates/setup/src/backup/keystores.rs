@@ -18,7 +18,8 @@ pub(super) struct Keystores {
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
-    /// Whether some keystores could not be tested, because their passphrase is missing or wrong.
+    /// Whether the passphrase is missing or wrong. The keystores that need it are then *locked*: they are backed up without a test that
+    /// they decrypt.
     pub(super) are_locked: bool,
     /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,
@@ -43,30 +44,36 @@ impl Keystores {
         result.needs_passphrase = without_password_file > 0;
         // Use only half of the processors, because the node may be running.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
-        let opened = found.opened_keys(threads);
+        let decrypted_keys = found.opened_keys(threads);
         let mut seen = BTreeSet::new();
         let mut added_count = 0;
-        for ((path, declared), keystore) in found.declared().zip(found.with_passwords()) {
-            let (keystore, password) = keystore?;
+        for ((path, declared_key), loaded) in found.declared().zip(found.with_passwords()) {
+            let (keystore, password) = loaded?;
             let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
-            let decrypted_key = opened.get(path);
-            if let Some(key) = decrypted_key.copied().or(declared) {
+            // The public key is known from decryption, or else from the keystore's unencrypted `pubkey` field.
+            let decrypted_key = decrypted_keys.get(path);
+            if let Some(key) = decrypted_key.copied().or(declared_key) {
                 let is_duplicate = !seen.insert(key);
                 if is_duplicate {
                     continue;
                 }
             }
-            if let Some(key) = decrypted_key {
-                if !shares.contains(key) {
-                    return unfit("holds no key share of this node. Move it out of the directory");
+            match decrypted_key {
+                Some(key) if shares.contains(key) => {}
+                Some(_) => return unfit("holds no key share of this node. Move it out of the directory"),
+                None if password.is_some() => {
+                    return unfit(
+                        "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
+                         replaced it",
+                    );
                 }
-            } else if password.is_some() {
-                return unfit(
-                    "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
-                     replaced it",
-                );
-            } else if !result.are_locked {
-                return unfit("does not open with the passphrase of the others. Put an undamaged copy there");
+                // The passphrase is missing or wrong, so this keystore is backed up untested.
+                None if result.are_locked => {}
+                None => {
+                    return unfit(
+                        "does not open with the passphrase of the others. Put an undamaged copy there",
+                    );
+                }
             }
             // The files are numbered from 0, in the order in which they are added.
             let mut add = |ending, bytes: Vec<u8>| {

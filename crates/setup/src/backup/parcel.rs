@@ -1,6 +1,6 @@
 //! Creates and opens *parcels*. A parcel holds a node's current key shares in encrypted form. Each backup of the node contains a recovery
-//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `change::parcel` has the
-//! rules.
+//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `change::parcel` defines
+//! a parcel's format, and decides which parcels a node accepts.
 
 use std::collections::BTreeMap;
 
@@ -35,10 +35,11 @@ impl Content {
         recipients: &[&str],
         key: &NodeKey,
     ) -> Result<Parcel, Error> {
-        let addresses = serde_json::to_vec(&self.addresses).expect("texts always make JSON");
+        // The peers' addresses are encrypted together with the shares.
+        let appendix = serde_json::to_vec(&self.addresses).expect("texts always make JSON");
         let content = self
             .shares
-            .seal_for(recipients, &addresses)
+            .seal_for(recipients, &appendix)
             .ok_or(Error::Parcel("the recovery keys are damaged"))?;
         let label = Label {
             generation,
@@ -48,6 +49,7 @@ impl Content {
         };
         let parcel = Parcel::sign(label, content, key);
         if parcel.to_json().len() > MAX_BYTES {
+            // "For one" means for one parcel.
             Err(Error::Parcel("the cluster has too many validators for one"))
         } else {
             Ok(parcel)
@@ -70,13 +72,15 @@ pub struct Recovering<'a> {
 }
 
 impl Recovering<'_> {
-    /// Checks the parcel's label, and decrypts the parcel. [`Recovering::open`] also checks the shares against their cluster lock.
+    /// Checks the parcel's label, and decrypts the parcel. Does not check the shares against their cluster lock, as [`Recovering::open`]
+    /// does.
     ///
     /// # Errors
     /// [`Error::Parcel`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
     pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
         let Label { generation, node, .. } = parcel.label();
         if node != self.node {
+            // Parcel files are named after their operator's number. The message asks for the file with this operator's current number.
             return Err(Error::Parcel(
                 "it is that of another operator. Take the file with your number in the present cluster",
             ));
@@ -99,9 +103,10 @@ impl Recovering<'_> {
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
-        // The label holds the hash of its cluster lock, the hash of the shares and the number of validators. All three must match
-        // `new_lock`.
-        if Generation::of(new_lock, generation.last_old_epoch) != generation {
+        // The parcel's label describes the lock that the parcel was made for. Describe `new_lock` in the same way, and compare.
+        let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
+        if generation_of_new_lock != generation {
+            // The message helps to find the right lock: the parcel's file name ends with the first digits of that lock's hash.
             return Err(Error::Parcel(
                 "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
             ));
@@ -124,15 +129,18 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the signing history with which the node starts under `new_lock`, the cluster lock of the parcel's key shares.
+    /// Returns what has to be imported into the slashing ledger before the node runs `new_lock`, the lock of the parcel's key shares.
     ///
-    /// The history lacks what the lost machine signed after the backup. The node asks its peers for those signatures before it signs
+    /// For new key shares, the result forbids signing up to the old shares' last epoch. Otherwise the restored ledger stays in use, and the
+    /// result lists only the added validators.
+    ///
+    /// The result lacks what the lost machine signed after the backup. The node asks its peers for those signatures before it signs
     /// anything.
     pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = parcel.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
-        // `shares` is the hash of a lock's key shares.
-        let has_new_shares = generation.shares != self.generation.shares;
+        let shares_hash_in_parcel = generation.shares;
+        let has_new_shares = shares_hash_in_parcel != self.generation.shares;
         if has_new_shares && let Some(last) = generation.last_old_epoch {
             // The new shares must sign only after the last epoch of the old shares.
             return handover::initial_history(keys, last, slots_per_epoch);
@@ -145,6 +153,7 @@ impl Recovering<'_> {
             signed_blocks: Vec::new(),
             signed_attestations: Vec::new(),
         });
+        // A zero genesis validators root means that the history names no network.
         Interchange::new(Root::ZERO, empty_histories.collect())
     }
 }
@@ -159,8 +168,8 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a parcel of newer key shares and its cluster lock `new_lock`, and includes both in the restore. At its start, the node adopts
-    /// the parcel and the lock as if a peer had sent them.
+    /// Checks a parcel of newer key shares and its cluster lock `new_lock`, and adds both to the files to restore. When the restored node
+    /// starts, it adopts them as if a peer had sent them.
     ///
     /// # Errors
     /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
@@ -169,12 +178,14 @@ impl Backup {
         let secret_file = self
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
+        // The *generation* identifies the backup's key shares, and says when they began. The parcel must be newer than that.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
         // Open the parcel only to check it. The restored node decrypts it again.
         recovering.open(parcel, new_lock)?;
+        // "Brought" files are those that the operator has supplied by hand.
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())

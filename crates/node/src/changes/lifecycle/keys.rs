@@ -16,11 +16,11 @@ use crate::keeper::request::Request;
 /// Makes the ledger refuse everything after the epoch `last`. Warns the operator if the node has learned of that epoch only from its peers.
 /// The node keeps running, because its shares can still sign exits.
 pub(super) async fn expire(context: &Context, last: Epoch) {
-    let did_ledger_know = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
+    let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // The epoch may also come from a recovered lock, which needs no warning.
+    // The epoch may instead come from a newer lock that a restored node has fetched from its peers. That case needs no warning.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
-    if is_proven_by_peers && !did_ledger_know {
+    if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(
             topic = "change",
             "the other operators have proven that the key shares of this node end with epoch {last}, so it signs no later \
@@ -56,7 +56,7 @@ pub(super) async fn carry_exits(
     let consent = block_in_place(|| {
         let mut pending = ExitStore::partial(&context.config.data).by_validator();
         pending.retain(|(key, exit)| wanted.contains(&(*key, exit.message)));
-        // An exit is signed again only if it has a valid signature of the old share, which proves that the operator wanted that exit.
+        // Keep only the exits that have a valid signature of the old share. That signature proves that the operator wanted the exit.
         Consent::signed_before(&pending, &context.lock, share_index, &context.spec)
     });
     let exits = consent.messages();

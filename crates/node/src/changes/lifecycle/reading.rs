@@ -64,21 +64,27 @@ impl Reading {
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
-        // A next lock has a last epoch for the present shares only if it brings new shares.
+        // If the next lock brings new key shares, it also names the last epoch of the present shares.
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
-        let uncarried = if has_new_shares {
-            Some(&pending_exits(ExitStore::partial(data)) - &pending_exits(lock_rotation.exits()))
+        // New shares have to sign the pending exits again. Find the exits that they have not signed yet.
+        let uncarried_exits = if has_new_shares {
+            let signed_with_present_shares = pending_exits(ExitStore::partial(data));
+            let signed_with_new_shares = pending_exits(lock_rotation.exits());
+            &signed_with_present_shares - &signed_with_new_shares
         } else {
-            None
+            BTreeSet::new()
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
         // The sandbox hides the key shares. A ceremony or a recovery needs them, so the node leaves its sandbox meanwhile. Both leaving and
         // returning take a restart.
-        let must_be_unconfined = || UnconfinedReason::temporary_reason_in(data).is_some();
-        let needs_restart = match &protocol.context.open {
-            Some(reason_for_no_sandbox) => reason_for_no_sandbox.is_temporary() && !must_be_unconfined(),
-            None => must_be_unconfined(),
+        let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
+        let unconfined_reason = &protocol.context.open;
+        let needs_restart = match unconfined_reason {
+            // The node is outside its sandbox. It returns there once a temporary reason has passed.
+            Some(reason) => reason.is_temporary() && !needs_key_shares(),
+            // The node is in its sandbox.
+            None => needs_key_shares(),
         };
         Reading {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
@@ -100,7 +106,7 @@ impl Reading {
                 needs_restart,
                 parcels,
                 has_parcel_at_peer: protocol.parcels.is_at_a_peer(),
-                uncarried_exits: uncarried.unwrap_or_default(),
+                uncarried_exits,
                 brake: brake
                     .ok()
                     .map(|BrakeRecord { slashed, acknowledged }| StoredBrake { slashed, acknowledged }),

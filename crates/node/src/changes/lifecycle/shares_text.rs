@@ -67,6 +67,7 @@ impl Surroundings<'_> {
             SharesState::LacksLock(last) => {
                 format!("this node lacks the new lock of the key ceremony, and {}", self.expiry_text(*last))
             }
+            // "The cluster is changed" means that a ceremony is replacing the key shares.
             SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
                 format!("the cluster is changed, and {}", self.expiry_text(*last))
             }
@@ -79,6 +80,7 @@ impl Surroundings<'_> {
                     self.expiry_text(*last)
                 )
             }
+            // These peers have announced other key shares than this node has.
             SharesState::Contradicted(peers) => {
                 let names: Vec<String> = peers.iter().map(|peer| (self.operator_name)(*peer)).collect();
                 format!(
@@ -98,14 +100,17 @@ impl Surroundings<'_> {
         format!("the key shares of this node expire after epoch {last}, at {}", utc_time(time))
     }
 
-    /// Returns the advice that follows the text of `cause` in a notice, and refers back to that text.
+    /// Returns the advice that ends a notice about the key shares. The notice begins with the text of [`Self::cause`], which the advice may
+    /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // The command refuses to override the proof of a change, unless this operator has abandoned that very change.
-        let give_up_again = format!(
+        // `GIVE_UP` is the command that abandons a change and keeps the old shares. If there is proof that the change has finished, the
+        // command works only for an operator who has abandoned that very change before.
+        let if_abandoned_before = format!(
             "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
         );
         match remedy {
+            // The nodes may start again only after all operators have run the command.
             Remedy::SettleCeremony => format!(
                 "Ask every operator of the ceremony to bring its node back. If another operator has the new lock, copy it to \
                  {finished_lock}. If no operator has it, all stop their nodes, run {GIVE_UP}, and start them again when all have."
@@ -120,12 +125,13 @@ impl Surroundings<'_> {
             ),
             Remedy::Restore if self.opens_parcels => format!(
                 "Unless this node gets the new shares from a peer within minutes, {RESTORE} with a newer backup. \
-                 {BE_REPLACED} {give_up_again}"
+                 {BE_REPLACED} {if_abandoned_before}"
             ),
             Remedy::Restore => format!(
                 "Stop this node, move its directory away, and run `phalanx restore` with your latest backup: the node then fetches its new \
-                 shares. {BE_REPLACED} If you were removed, stop the node for good. {give_up_again}"
+                 shares. {BE_REPLACED} If you were removed, stop the node for good. {if_abandoned_before}"
             ),
+            // "Ask there" means the peers with other key shares, whom the notice has just named.
             Remedy::AskPeers => format!(
                 "Ask there whether the cluster was changed. If it was, this node is outdated: run the node of the new lock instead, or \
                  {RESTORE} with your latest backup. {BE_REPLACED} If it was not, have the outdated nodes stopped, and then restart this one."

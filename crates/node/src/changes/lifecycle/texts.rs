@@ -77,8 +77,8 @@ impl Texts {
         self.show_brake_failure(reading, jobs);
     }
 
-    /// Logs an error if the brake's file cannot be written or read. The brake halts signing after a slashing, and its file lists the
-    /// slashed validators.
+    /// Logs an error if the brake's file cannot be written or read. The *brake* halts signing after a slashing, and its file lists the
+    /// slashed validators. The message says that the node will retry, and that the failure neither engages nor releases the brake.
     fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
@@ -151,12 +151,9 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // At a handover the nodes switch at slightly different moments, so peers briefly announce other key shares. That is shown only
-        // once it has lasted for some seconds.
-        // `stops_signing` is true as soon as peers announce other shares. `are_shares_replaced` becomes true only after those seconds.
-        let do_peers_have_other_shares = findings.shares.stops_signing();
-        let has_lasted = findings.are_shares_replaced;
-        let is_brief_mismatch = do_peers_have_other_shares && !has_lasted;
+        // The nodes switch to new key shares at slightly different moments, so peers briefly announce other shares. Such a mismatch stops
+        // this node's signing at once. But the shares count as replaced only after some seconds, and the notice waits for that.
+        let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
         *context.status.shares.lock() = notice;
@@ -206,7 +203,8 @@ impl Texts {
         }
     }
 
-    /// Warns if the new key shares cannot sign the pending exits. The operator then has to sign these exits again after the switch.
+    /// Warns if the new key shares cannot sign the pending exits. The message tells the operator to sign these exits again once the node
+    /// runs with the new shares.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
@@ -249,6 +247,7 @@ impl Texts {
         let failure = jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteFormer));
         let error = failure.map(|(_, why)| why).or(reading.former_failure.as_deref());
         let text = if let Some(error) = error {
+            // The node has failed to read or to delete the former shares.
             Some(format!("This node cannot look after its former key shares: {error}."))
         } else if jobs.has_deleted_former {
             Some(DELETED.to_owned())
@@ -257,6 +256,7 @@ impl Texts {
         } else if reading.disk.former.is_empty() {
             None
         } else {
+            // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
             Some(format!("{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."))
         };
         context.status.set_former_shares(text);
@@ -264,23 +264,25 @@ impl Texts {
 
     /// Shows how far a restored node has caught up, and whether the peers store this node's latest parcel.
     fn show_recovery(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
-        let recovery = &self.recovery;
+        let protocol = &self.recovery;
         let disk = &reading.disk;
-        let latest = disk.next.as_ref().map_or(&recovery.locks.present, |next| &next.lock);
+        let latest = disk.next.as_ref().map_or(&protocol.locks.present, |next| &next.lock);
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
+        let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
         let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
             Some((_, why)) => Some(format!(
                 "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
             )),
-            // The cluster has replaced these key shares, so it no longer matters which peers store their encrypted backup.
-            None if matches!(findings.shares, SharesState::Behind(_)) => None,
-            None => recovery.parcels.text(&latest.summary, &disk.parcels),
+            // A parcel is an encrypted backup of key shares. It no longer matters which peers store a backup of replaced shares.
+            None if are_own_shares_replaced => None,
+            None => protocol.parcels.text(&latest.summary, &disk.parcels),
         };
-        let text = match (reading.recovery.clone(), parcel_text) {
+        let catch_up_text = reading.recovery.clone();
+        let text = match (catch_up_text, parcel_text) {
             (Some(first), Some(second)) => Some(format!("{first} {second}")),
             (first, second) => first.or(second),
         };
-        recovery.context.status.set_recovery(text);
+        protocol.context.status.set_recovery(text);
     }
 }
 
@@ -311,15 +313,16 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             after(last),
             keystore_hint(context)
         ),
-        // The last sentence warns the operators not to make the new validators' deposits too early.
+        // The change adds validators, and this node restarts at `slot` to begin running them. The last sentence is an instruction: nobody
+        // may make their deposits until `phalanx deposit check` allows it.
         Waiting::Turn(slot) => format!(
             "this node takes the new validators at {}{}. Nobody pays for them until `phalanx deposit check` says so",
             time(slot),
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
-            // `open` is the reason why the node runs outside the sandbox.
-            let is_outside_sandbox = context.open.is_some();
+            let unconfined_reason = &context.open;
+            let is_outside_sandbox = unconfined_reason.is_some();
             if is_outside_sandbox {
                 format!("this node restarts at {} to confine its network code", time(slot))
             } else {
@@ -340,6 +343,8 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
 }
 
 /// Returns the advice on how the new keystores reach an external validator client or remote signer. Empty if the node signs by itself.
+///
+/// The caller appends the advice to a sentence about the node's restart, so the advice begins with that sentence's full stop.
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {
@@ -348,6 +353,7 @@ fn keystore_hint(context: &Context) -> String {
     if config.validator_keys_dir.is_some() && config.remote_signers.is_empty() {
         return String::new();
     }
+    // The operator must copy the keystores and not move them, because the node still needs the originals.
     format!(
         ". Before that, give the validator client or remote signer a copy of the keystores in {}. Leave them there: the node moves \
          them to {}",
@@ -356,12 +362,16 @@ fn keystore_hint(context: &Context) -> String {
     )
 }
 
-/// Explains why the node still keeps its former key shares. They are deleted once every operator has a backup and a working node.
+/// Explains why the node still keeps its former key shares.
+///
+/// The shares are deleted once every operator has reported two things: it has a backup, and its node attests. The texts shorten this to
+/// "report a backup and work".
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
         let missing_step = match lack {
             Lack::Lock => "connect with the present lock",
+            // A backup counts only if it contains all key shares, and was made by this release or a later one.
             Lack::Backup => "run `phalanx backup`, with all key shares and with this release or a later one",
             Lack::Signatures => "be ready and attest",
         };
@@ -383,12 +393,13 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     }
 }
 
-/// Returns the advice for a restored node's operator on which peers to ask whether the key shares were replaced.
+/// Returns advice for the operator of a restored node. The operator has to find out whether the key shares were replaced since the backup.
+/// The advice names the peers to ask, each with the reason.
 fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // A peer with the same lock is listed only if its ledger has a last epoch for the key shares.
+        // A peer with the same lock is listed only if its key shares expire. The text calls their last epoch "an end".
         PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

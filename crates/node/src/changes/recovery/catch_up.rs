@@ -24,7 +24,7 @@ pub(crate) struct CatchUp {
     context: Arc<Context>,
     generation: Generation,
     has_caught_up: bool,
-    /// For each source of a parcel, why it has not provided newer key shares. A source is a peer, or a parcel's file on this machine.
+    /// The reason why each source has failed to provide newer key shares. A source is a peer, or a local file with an encrypted backup.
     failures: Mutex<BTreeMap<String, String>>,
 }
 
@@ -54,8 +54,11 @@ impl CatchUp {
         self.context.ends.watch().borrow().end().is_some()
     }
 
+    /// Whether the labelled parcel belongs to a lock that this node may switch to.
     fn is_newer(&self, label: &Label) -> bool {
-        label.generation.replaces(&self.generation, self.context.ends.watch().borrow().last_epoch())
+        // The peers may have proven that the present key shares expire. The parcel's lock is then judged against that last epoch too.
+        let proven_last_epoch = self.context.ends.watch().borrow().last_epoch();
+        label.generation.replaces(&self.generation, proven_last_epoch)
     }
 
     /// Reads the recovery secret, and calls `work` with everything that it takes to open a parcel.
@@ -153,7 +156,7 @@ impl CatchUp {
             history: Some(&history),
             // The keystores share one key derivation, so the node decrypts them quickly at its start.
             protection: Protection::Pbkdf2Together,
-            passphrase: self.prepare_keystores()?,
+            passphrase: self.prepare_directory_and_choose_passphrase()?,
         };
         let addresses = addresses::next_file(config, present, &next.operators()?, content.addresses);
         self.context.lock_rotation().recover(present, &files, addresses.as_deref())?;
@@ -161,6 +164,7 @@ impl CatchUp {
             topic = "backup",
             "the cluster has changed since the backup, and this node has got its newer key shares from a parcel"
         );
+        // A change that only added validators has kept the existing key shares, so their pending exits stay valid.
         let has_new_shares = next.shares_hash() != self.generation.shares;
         let has_pending_exits = || !ExitStore::partial(&config.data).load().is_empty();
         if has_new_shares && has_pending_exits() {
@@ -176,12 +180,13 @@ impl CatchUp {
     ///
     /// Returns the passphrase for the new keystores. That is the configured passphrase, or `None` if all present keystores use password
     /// files.
-    fn prepare_keystores(&self) -> Result<Option<&Passphrase>, Failure> {
+    fn prepare_directory_and_choose_passphrase(&self) -> Result<Option<&Passphrase>, Failure> {
         let paths = self.context.config.replaced_paths();
         let passphrase = self.context.config.validator_keys_passphrase.as_ref();
         std::fs::create_dir_all(&paths.keystores)?;
         paths.require_replaceable()?;
         let (present, _) = KeystoreDirectory::read(&paths.keystores, passphrase)?;
+        // `present` was read with `passphrase`, and now tests it on a keystore.
         if !present.accepts_passphrase() {
             return Err(
                 "the new keystores need the passphrase of the present ones, so start the node with it".into(),
@@ -192,7 +197,8 @@ impl CatchUp {
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    /// Remembers why a peer or a file, named by `source`, has provided no newer key shares. Logs the reason if it has changed.
+    /// Remembers why `source`, a peer or a file, has failed to provide newer key shares. Logs the reason if it has changed. In the log
+    /// message, "there" means `source`.
     fn note_failure(&self, source: String, error: &Failure) {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());
@@ -211,7 +217,8 @@ impl CatchUp {
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
         let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
         if self.wants_parcel() && seems_outdated {
-            // The advice tells the operator to get two files by hand from another operator: this node's parcel, and the cluster lock.
+            // The advice names two files to get from another operator. One is this node's parcel, which is in that operator's directory
+            // `parcels`. The other is that operator's cluster lock.
             return Some(format!(
                 "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
                  file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",

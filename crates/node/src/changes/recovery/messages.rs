@@ -24,9 +24,9 @@ pub(super) enum Request {
     Ends(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<Parcel>),
-    /// Asks for the sender's parcel of this lock.
+    /// Asks for a parcel that the responding node stores: the encrypted backup of the asking node's key shares under this lock.
     Parcel(Root),
-    /// Asks for up to [`PART_BYTES`] of the lock file that belongs to one of the sender's parcels.
+    /// Asks for up to [`PART_BYTES`] of a lock file. The responding node must store a parcel of the asking node for that lock.
     Lock { hash: Root, offset: u64 },
 }
 
@@ -36,8 +36,8 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The responding node asks whether these locks of its own were replaced. The other node sends the proofs, if it has any. Release 0.4.0
-    /// leaves this list empty.
+    /// A question in return: were these locks replaced? The author of this response lists its own locks. The receiver then sends any proofs
+    /// that it has. Release 0.4.0 leaves this list empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

@@ -33,7 +33,7 @@ pub(crate) struct Parcels {
     context: Arc<Context>,
     me: NodePublicKey,
     locks: Arc<Locks>,
-    /// Changes when this node has sealed a parcel.
+    /// Notifies its subscribers whenever this node has sealed a parcel.
     pub(super) sealed: watch::Sender<()>,
     store: Mutex<ParcelStore>,
     /// When the parcel of each node and lock was last written.
@@ -62,6 +62,7 @@ impl Parcels {
         self.store.lock().all()
     }
 
+    /// Whether a peer is known to store a parcel of this node, which is an encrypted backup of this node's key shares.
     pub(crate) fn is_at_a_peer(&self) -> bool {
         self.is_at_a_peer.load(Ordering::Relaxed)
     }
@@ -109,7 +110,10 @@ impl Parcels {
 
     /// Returns up to `PART_BYTES` of the lock file with this hash, but only if `node` has a parcel of that lock here.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
-        self.label(node, hash)?;
+        let has_parcel_of_lock = self.label(node, hash).is_some();
+        if !has_parcel_of_lock {
+            return None;
+        }
         let data = &self.context.config.data;
         let is_next_lock = self.locks.next().is_some_and(|(next, _)| next.lock_hash == hash);
         let path = if hash == self.locks.present.summary.hash {
@@ -126,8 +130,11 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores a parcel of this node. If so, the node lifecycle later seals a new parcel to overwrite it, because
-    /// a discarded backup could still open the old parcel.
+    /// Finds out whether the peer stores a parcel of this node, which is an encrypted backup of this node's key shares. A restored node has
+    /// lost its own copy, and can learn of the parcel only from a peer. Does nothing if the node already knows of a parcel.
+    ///
+    /// The operator may have thrown away a backup that can open the parcel. Whoever finds that backup could get the shares. So the node
+    /// lifecycle needs to know of the parcel, in order to overwrite it with a new one.
     ///
     /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
     /// `Parcel::parse` checks its signature.
@@ -180,7 +187,9 @@ impl Parcels {
         );
     }
 
-    /// Encrypts this node's key shares of the present or the next lock for `recipients`, and stores the parcel. This can be slow.
+    /// Encrypts this node's key shares as a parcel, and stores the parcel. This can be slow.
+    ///
+    /// `hash` selects the present or the next lock. `recipients` are the recovery keys of this node's older backups.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -189,12 +198,12 @@ impl Parcels {
         let context = &self.context;
         let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
             // A node with a next lock runs outside its sandbox, so it can read the new keystores itself.
-            Some((next_lock, next)) => {
+            Some((next_lock, next_facts)) => {
                 let is_next_lock = true;
                 parcel::seal(
                     &context.config,
                     &context.key,
-                    (&next_lock, next.lock.generation),
+                    (&next_lock, next_facts.lock.generation),
                     is_next_lock,
                     recipients,
                 )?
@@ -221,8 +230,10 @@ impl Parcels {
         Ok(())
     }
 
-    /// Returns a status text that says how many peers store this node's parcel of the `latest` lock. Older backups need that parcel to
-    /// restore the node. `labels` lists the parcels on this node's disk.
+    /// Returns a status text that says how many peers store this node's parcel of the `latest` lock. `labels` lists the parcels on this
+    /// node's disk.
+    ///
+    /// An older backup lacks the latest key shares, so a node that is restored from it has to fetch the parcel from a peer.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();
@@ -240,6 +251,7 @@ impl Parcels {
             keeping.len(),
             count(keeping.len() + lacking.len(), "peer")
         );
+        // Name the peers that have not confirmed the parcel. Such a peer may be disconnected, or may run release 0.2.0 or older.
         if !lacking.is_empty() {
             let names: Vec<String> =
                 lacking.into_iter().map(|peer| self.context.host.operator(peer)).collect();

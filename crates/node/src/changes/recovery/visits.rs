@@ -31,7 +31,7 @@ impl RecoveryProtocol {
     /// The pause between two attempts doubles. It is reset when all peers are connected, or when a peer announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
-        // A restored node may need a parcel from a peer, so its pauses stay short.
+        // A restored node may need a parcel from a peer, so it retries more often: `LONGEST_PAUSE` is the shorter of the two limits.
         let longest_pause = if *is_restored { LONGEST_PAUSE } else { LONGEST_VISIT_PAUSE };
         let mut other_shares = host.other_shares();
         let mut pause = FIRST_PAUSE;
@@ -107,7 +107,8 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // `exchange_proofs` has sent the requested proofs exactly if this node has some. Repeat its lookup to find out.
+            // `exchange_proofs` does not say whether it has sent any proofs. It has done so if we have proofs that the removed node asked
+            // for.
             let was_sent_proofs =
                 self.context.ends.watch().borrow().proofs_for(&response.unsettled).is_some();
             // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
@@ -118,7 +119,8 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity.
+    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity. The host is used to exchange proofs that
+    /// locks were replaced, which the warning calls "the ends of locks".
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();
@@ -128,6 +130,7 @@ impl RecoveryProtocol {
             key,
             peers: [me].into_iter().chain(visited).collect(),
             relays: net::peers::relays(&context.config.p2p_relays),
+            // The default would share the node's existing connections. Without a `carrier`, this host makes its own connections.
             subprotocol: Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier: None }),
             ..context.subprotocol_host(SUBPROTOCOL)
         };

@@ -20,6 +20,7 @@ use store::clock::unix_now;
 use store::exits::ExitStore;
 use store::lock_rotation::NodePaths;
 
+pub(super) use self::texts::describe_next_steps;
 use self::texts::{describe_group, describe_notice_period, exit_file_warnings, unknown_withdrawal_warning};
 use super::pending_changes::PendingChanges;
 use super::{builders, screen};
@@ -39,12 +40,12 @@ pub(super) struct CheckedChange {
     operators: Vec<String>,
     /// The lines that describe the change. They do not say which operators join or leave.
     lines: Vec<String>,
-    /// For a change of fees, the pairs of the current and the new registration.
+    /// For a change of fees, one pair per affected validator: its current registration and its new registration.
     fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
     /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
-    /// Whether somebody holds the validators' whole keys afterwards.
+    /// Whether the change would let a single party reconstruct the validators' whole keys.
     exposes_whole_keys: bool,
     /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,
@@ -62,7 +63,8 @@ pub(in crate::command) struct CheckedSuggestion<'a> {
 }
 
 impl CheckedSuggestion<'_> {
-    /// Returns the verification number that all operators and a joining operator compare, or `None` if nobody joins.
+    /// Returns the verification number, or `None` if nobody joins. The operators and the newcomer check that they all see the same number,
+    /// which shows that nobody else has used the invitation.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.pending_changes.lock, &self.entry)
     }
@@ -90,7 +92,8 @@ pub(super) struct FlagAnswers<'a> {
 /// Fetches the state of the chain from this operator's own beacon nodes.
 pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
-    // The beacon nodes come from `--beacon-node`, or from the settings that the node saved at its last start.
+    // The beacon nodes come from `--beacon-node`, or from the settings that the node saves when it starts. The error means that neither
+    // exists.
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
@@ -183,13 +186,14 @@ impl CheckedChange {
         })
     }
 
-    /// Checks a suggestion that gives its author signed exits as files, and opens the signer for those exits.
+    /// Checks a suggestion to create exit files, and opens the signer for those exits. The suggestion's author will receive the files.
     pub(super) fn of_exit_files(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
         content: &Content,
         chain: ChainView,
     ) -> anyhow::Result<CheckedChange> {
+        // These are the exits that an approval will sign. They have no signatures yet.
         let exits = content.signed_exits(&pending_changes.lock);
         exit::require_indices(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
@@ -234,6 +238,7 @@ impl CheckedChange {
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
         );
+        // In both notes, "then" means when the change takes effect.
         let last_note = if content.removes(me) {
             "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more."
         } else {
@@ -262,13 +267,15 @@ impl CheckedChange {
         self.warnings
             .extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(pending_changes, group)));
         let me = Holder::Operator(pending_changes.key.public_key());
-        let holds_exit_files = !exit::record::read(pending_changes.node).validators_of(me).is_empty();
+        let exit_file_record = exit::record::read(pending_changes.node);
+        let holds_exit_files = !exit_file_record.validators_of(me).is_empty();
         if holds_exit_files {
             self.notes.push(
                 "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits.".to_owned(),
             );
         }
         self.notes.push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
+        // Deposits have to wait until that command confirms that they are safe.
         self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         Ok(())
     }
@@ -285,7 +292,8 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // Whether the nodes sign the pending partial exits again with their new shares.
+        // The nodes normally sign the pending partial exits again with their new shares. They do not if the threshold falls, because an
+        // exit could then complete with fewer operators than its signers expected. Old releases lack this rule.
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
             self.notes.push(
@@ -329,8 +337,9 @@ impl CheckedChange {
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
-    /// Prints the full description of the suggestion. Returns the verification number if an operator is joining. `will_ask` says whether a
-    /// question to the operator follows.
+    /// Prints the full description of a suggested change. `will_ask` says whether the user will be asked to confirm it.
+    ///
+    /// If a new operator joins, also prints and returns the verification number, which everyone compares to detect a misused invitation.
     pub(super) fn show(
         &self,
         pending_changes: &PendingChanges<'_>,
@@ -361,14 +370,16 @@ impl CheckedChange {
         let confirmation =
             ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
         if let Err(error) = confirmation {
-            // If the operator says no to a stored suggestion, the suggestion stays open. Explain how to close it.
             let is_stored = unstored.is_none();
-            let stays_open = error.is::<terminal::Declined>() && is_stored;
-            if !stays_open {
-                return Err(error);
+            if is_stored && error.is::<terminal::Declined>() {
+                // The operator has said no, but a stored suggestion stays open. Explain how to close it.
+                let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
+                bail!(
+                    "you have not approved it, and it stays open. To end that: phalanx {verb} {}",
+                    entry.id
+                );
             }
-            let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
-            bail!("you have not approved it, and it stays open. To end that: phalanx {verb} {}", entry.id);
+            return Err(error);
         }
         self.store(pending_changes, entry, unstored)?;
         let updated_entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
@@ -395,7 +406,7 @@ impl CheckedChange {
         // Lock the directory of suggestions, so that the node decides nothing meanwhile.
         let directory_lock = pending_changes.claim()?;
         let now = unix_now();
-        // Add both statements to the board in memory first, which checks them. Only then write them to the disk.
+        // Add the suggestion and the approval to the list in memory (the *board*), which validates them. Write them only afterwards.
         let board = &mut pending_changes.stored.board;
         if let Some(suggestion) = &unstored {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
@@ -434,32 +445,30 @@ impl CheckedChange {
         }
     }
 
-    /// Signs the change's exits or registrations with this node's key shares. Other changes need no such signatures. For exit files, the
-    /// result is encrypted.
+    /// Signs the change's exits or registrations with this node's key shares. For exit files, the result is encrypted.
     fn sign(
         &self,
         pending_changes: &PendingChanges<'_>,
         content: &Content,
     ) -> anyhow::Result<Vec<SignatureBytes>> {
-        // Only a change with exits has a `spec`. A signer without a `spec` is for the registrations of a fee change.
+        let PendingChanges { lock, runtime, .. } = pending_changes;
         let signatures = match (&self.signer, &self.spec) {
+            // Exits or exit files. Only these changes need the chain's `spec`.
             (Some(signer), Some(spec)) => {
-                let exits_to_sign = content.signed_exits(&pending_changes.lock);
-                pending_changes
-                    .runtime
-                    .block_on(signer.exits(&Consent::given_by_operator(&exits_to_sign), spec))?
+                let exits_to_sign = content.signed_exits(lock);
+                runtime.block_on(signer.exits(&Consent::given_by_operator(&exits_to_sign), spec))?
             }
+            // A change of fees.
             (Some(signer), None) => {
-                let registrations = content.registrations(&pending_changes.lock);
-                pending_changes
-                    .runtime
-                    .block_on(signer.registrations(&Consent::given_by_operator(&registrations)))?
+                let registrations = content.registrations(lock);
+                runtime.block_on(signer.registrations(&Consent::given_by_operator(&registrations)))?
             }
+            // Any other change needs no signatures of key shares.
             (None, _) => Vec::new(),
         };
-        // Signatures for exit files are encrypted to the suggestion's author, so that not even this operator's node can read them.
-        let Some(recipient) = content.recipient() else { return Ok(signatures) };
-        EnvelopeKey::seal(recipient, &signatures)
+        // A suggestion of exit files names its author's encryption key. Encrypt to it, so that not even our own node can read the result.
+        let Some(author_key) = content.recipient() else { return Ok(signatures) };
+        EnvelopeKey::seal(author_key, &signatures)
             .context("the suggestion's key for the signatures is not valid: decline it")
     }
 }
@@ -472,37 +481,8 @@ pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyh
     terminal::say(text)
 }
 
-/// Returns a message that says whose approvals are still missing, and how those operators can approve.
-pub(super) fn describe_next_steps(pending_changes: &PendingChanges<'_>, entry: &Entry) -> String {
-    let missing = entry.missing();
-    let id = entry.id;
-    let still_needed = entry.needed.count.saturating_sub(entry.approved().len());
-    if still_needed == 0 {
-        let is_for_exit_files = entry.content().recipient().is_some();
-        if is_for_exit_files {
-            return "Enough operators have approved, so its author gets the files.".to_owned();
-        }
-        return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned();
-    }
-    let approvers = if still_needed >= missing.len() {
-        screen::names(&missing)
-    } else {
-        format!("{still_needed} more of {}", screen::names(&missing))
-    };
-    let instruction = if missing.contains(&pending_changes.board().me()) {
-        "Type this here, and ask the others to type it"
-    } else {
-        "Ask them to type this"
-    };
-    format!(
-        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}\n\
-         With --yes, name it by these digits: {}",
-        &id.hex()[..SAFE_DIGITS]
-    )
-}
-
-/// Warns if `digits`, the start of a suggested change's hash, is too short to identify that change safely. With `--yes` nobody reads the
-/// description, so only the digits determine what is approved.
+/// Warns if `digits`, the start of a suggested change's hash, is too short to identify the change safely. With `--yes` nobody reads the
+/// description, so only the digits determine what is approved. The warning asks for the longer ID that the genuine author has seen.
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
         eprintln!(
@@ -512,8 +492,10 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
     }
 }
 
-/// Checks `--number` against the suggestion's verification number. Only a suggestion that adds an operator has such a number. All operators
-/// compare it with the newcomer, to detect a misused invitation. Then asks the operator to type `word`, unless `--yes` is given.
+/// Asks the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
+///
+/// A suggestion that adds an operator has a verification number. The operators and the newcomer must all see the same number, or somebody
+/// else has used the invitation. So `--number` must match `expected_number`, and `--yes` requires `--number`.
 fn ask_for_confirmation(
     word: &str,
     expected_number: Option<&str>,
@@ -526,6 +508,7 @@ fn ask_for_confirmation(
                 "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
             )
         }
+        // The operator has given a number, and so probably means a different suggestion.
         (None, Some(_)) => {
             bail!("--number: this suggestion has no newcomer and no number, so you may mean another one")
         }
@@ -574,9 +557,9 @@ fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // A restored node's shares may have expired since the backup. The node waits for the other operators to confirm that the shares are
-    // current. A ceremony could remove an operator that has not confirmed yet, and so end the wait. The node could then sign with expired
-    // shares.
+    // A restored node's key shares may have expired since the backup. So the node waits until the other operators confirm the shares.
+    // Refuse a ceremony during that wait. Removing an operator would also remove the need for its confirmation, which could let the node
+    // sign with expired shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
@@ -590,8 +573,8 @@ fn require_ready_for_ceremony(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // `phalanx edit` may already have set a last epoch for these key shares, which makes this cluster lock outdated. Ask the running node's
-    // ledger. A stopped node makes the same check by itself.
+    // If `phalanx edit` has already begun to replace these key shares, the ledger has their last epoch. This cluster lock is then outdated.
+    // Ask the running node's ledger. A stopped node makes the same check by itself.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }

@@ -27,7 +27,8 @@ const MAX_DEPTH: usize = 6;
 /// The maximum number of files and directories that the search lists.
 const MAX_ENTRIES: usize = 100_000;
 
-/// One day in epochs. A history that ended longer ago may have been exported before its validator client was stopped.
+/// One day in epochs. An older history causes a warning. Its validator client may have run on after the export, and the history would then
+/// lack the latest signatures.
 const FRESH_EPOCHS: u64 = 225;
 
 /// Checks the directory of the keystores to split, and fails if they are key shares of a cluster.
@@ -55,12 +56,14 @@ pub(super) fn examine_directory(
     for path in entries.iter().filter(|path| !paths_to_split.contains(path.as_path())) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         if name.ends_with(".json") && may_hold_other_key(path, &keys) {
+            // This keystore's key will not be split, because the loader skips files with such a name or location. The operator can keep the
+            // key elsewhere. Or the operator can move and rename the file to match the loaded keystores, and run the split again.
             warnings.push(format!(
                 "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
                 path.display()
             ));
         } else if name.ends_with(".json") && is_keystore(path) {
-            // This keystore holds no other key, so it is a second copy of a key that is being split.
+            // This keystore is a second copy of a key that is being split. The key was loaded from the other copy.
             warnings.push(format!(
                 "{} is left out: it names a key that is split from another file",
                 path.display()
@@ -99,6 +102,7 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
         }
         let (Some(last), Some(now)) = (last_target, current_epoch) else { continue };
         if last > now + 1 {
+            // The cluster will not attest for this validator before epoch `last`.
             warnings.push(format!(
                 "the history of {key} reaches epoch {last}, which is in the future: it is epoch {now}. The cluster does not attest for it \
                  until then"
@@ -137,27 +141,37 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     Ok(())
 }
 
-/// Whether the file looks like a keystore.
+/// Whether the file is a keystore, or looks like a damaged keystore.
 fn is_keystore(path: &Path) -> bool {
-    // Compared with an empty set of keys, every key is an "other" key.
-    let no_keys = BTreeMap::new();
-    may_hold_other_key(path, &no_keys)
+    let json = read_or_empty(path);
+    Keystore::from_json(&json).is_ok() || has_crypto_field(&json)
 }
 
 /// Whether the file may hold a key that is not among `keys`. That includes a keystore that declares no public key, and a damaged keystore.
 fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
-    if !path.is_file() {
-        return false;
-    }
-    let json = cluster_files::read("keystore", path, "", MAX_KEYSTORE_BYTES).unwrap_or_default();
+    let json = read_or_empty(path);
     match Keystore::from_json(&json) {
         Ok(keystore) => {
             let is_among_keys = keystore.public_key().is_some_and(|key| keys.contains_key(&key));
             !is_among_keys
         }
-        // A file that does not parse may still be a damaged keystore, if it has a `crypto` field.
-        Err(_) => json.windows(8).any(|part| part == b"\"crypto\""),
+        Err(_) => has_crypto_field(&json),
     }
+}
+
+/// Reads a file that may be a keystore. Returns no bytes for anything but a readable regular file of a keystore's size.
+fn read_or_empty(path: &Path) -> Vec<u8> {
+    if !path.is_file() {
+        return Vec::new();
+    }
+    // The error is discarded, so it needs no advice for the operator.
+    let advice_if_missing = "";
+    cluster_files::read("keystore", path, advice_if_missing, MAX_KEYSTORE_BYTES).unwrap_or_default()
+}
+
+/// Whether the text contains a keystore's `crypto` field. A file that does not parse, but has this field, may be a damaged keystore.
+fn has_crypto_field(json: &[u8]) -> bool {
+    json.windows(8).any(|part| part == b"\"crypto\"")
 }
 
 /// Lists the files and directories below `root`, without following links. Also returns a warning for each directory that could not be
@@ -180,6 +194,7 @@ fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
             }
         }
         if is_skipped || found.len() == MAX_ENTRIES {
+            // The message says that this directory was not searched completely, so it may hold keystores that will not be split.
             warnings.push(format!(
                 "the search for keystores that are left out ends at {}: look there yourself",
                 directory.display()

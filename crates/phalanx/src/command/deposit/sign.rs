@@ -48,8 +48,9 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
     let wanted = selected_validators(arguments, lock)?;
     let withdrawals = withdrawal_addresses(arguments, lock, &wanted)?;
-    let validators_per_entry = 1;
-    eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), validators_per_entry))));
+    // Print the withdrawal addresses. `stakes` takes each address with a number of validators, and `withdrawals` has one per validator.
+    let addresses_with_counts = withdrawals.iter().map(|address| (Some(*address), 1));
+    eprintln!("{}", stakes(addresses_with_counts));
     let stake_recipients = withdrawals.iter().map(|address| (Money::Stake, *address));
     let warnings = burn::check(lock.definition.fork_version, stake_recipients)?;
     terminal::warn(warnings);
@@ -126,6 +127,7 @@ fn withdrawal_addresses(
     Ok(given)
 }
 
+/// Tells the operator where the partial deposits are. Complete deposits need such a file from each of `threshold` operators.
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
     let deposits = count(partial.deposits.len(), "deposit");
     let threshold = lock.definition.threshold;

@@ -51,6 +51,7 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
         ShareSigner::open_each(&sources, lock, &keys),
     )
     .await?;
+    // Print the warnings that arose while the signers were opened.
     signers.iter().for_each(partials::warn_of);
     eprintln!("{description}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
     if !arguments.yes {
@@ -69,6 +70,7 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
             let node_urls = Vec::from_iter(api_url.clone());
             let delivered = deliver_exit(arguments, node_urls, lock, &partial).await;
+            // On failure, say how many exits were delivered, and which validator is the first without an exit.
             delivered.with_context(|| {
                 format!(
                     "{done} of {} done, and none from validator {} on",
@@ -111,9 +113,10 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     // With no flag at all, `matches_filters` would accept every validator. `has_selection` prevents that: exiting all validators takes
     // `--all`.
     let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
-    let writes_files = arguments.output_dir.is_some();
-    // Keep the wanted validators that are able to exit.
-    let wanted = able(lock, &chain, is_wanted, writes_files)?;
+    // A file can be published later. So an exit in a file may also be for a validator that is still too young to exit.
+    let can_wait = arguments.output_dir.is_some();
+    // Keep the wanted validators that can exit. The others are listed for the operator, and left out.
+    let wanted = able(lock, &chain, is_wanted, can_wait)?;
     let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
     // Refuse an epoch in the future.
     require_begun(epoch, &chain)?;
@@ -122,8 +125,8 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     Ok(Planned { description: consequences(&exits, &chain).await, exits, spec: chain.spec })
 }
 
-/// Plans one exit without a beacon node. The built-in or stored chain constants are enough, because an exit always uses the Capella fork
-/// version.
+/// Plans one exit without a beacon node. An exit is always signed with the Capella fork version, so the current fork does not matter. The
+/// built-in or stored chain constants are therefore enough.
 fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let key = match (arguments.validator_public_key, lock.validators.as_slice()) {
         (Some(named), _) => Some(GroupKey(named)),
@@ -143,7 +146,10 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         "{key} is no validator of this cluster; `phalanx cluster show` lists them"
     );
     let known_chain = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
-    let spec = known_chain.context("this chain is not built in: copy chain.json here from a node that has run, or name a beacon node")?.spec;
+    let chain = known_chain.context(
+        "this chain is not built in: copy chain.json here from a node that has run, or name a beacon node",
+    )?;
+    let spec = chain.spec;
     let now = EpochClock::of(&spec).current_epoch();
     if epoch > now.0 {
         terminal::warn([format!(
@@ -168,12 +174,13 @@ async fn deliver_exit(
     lock: &Lock,
     partial: &PartialExit,
 ) -> anyhow::Result<()> {
-    let pending = ExitStore::partial(&arguments.node.data());
+    let exit_store = ExitStore::partial(&arguments.node.data());
     let key = GroupKey(partial.public_key);
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
-        // An earlier `exit drop` may have left a note that forbids this exit. Signing the exit again deletes that note.
-        pending.want_again(&key, partial.signed_exit.message.epoch);
+        // `exit drop` deletes an exit's file, and leaves a note that forbids the exit. The operator wants the exit again, so delete the
+        // note.
+        exit_store.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
     // The HTTP headers for the beacon nodes may contain access keys, so do not send them to the Phalanx node.
@@ -183,10 +190,11 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // A node normally writes a new partial exit to a file. `exit drop` deletes that file, but a running node keeps the signature in memory.
-    // When the same signature is submitted again, the node does not rewrite the file. So write it here.
-    if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
-        pending.store_newly_signed(&key, partial.signed_exit)?;
+    // A running node writes a partial exit to disk only if the signature is new to it. After `exit drop`, the exit's file is gone, but the
+    // node still has the signature in memory. So this command has to write the file.
+    if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
+        exit_store.store_newly_signed(&key, partial.signed_exit)?;
+        // A restart makes the node load the exit from that file.
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );

@@ -31,7 +31,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;
     let default_name = format!("fee-recipients-share{}.json", signer.index());
-    let path = PathToWrite::new_file(arguments.output.as_ref(), &default_name, "with --output")?;
+    let how_to_name_another_file = "with --output";
+    let path = PathToWrite::new_file(arguments.output.as_ref(), &default_name, how_to_name_another_file)?;
     confirm(&review, arguments.yes)?;
     let consent = Consent::given_by_operator(&change.messages);
     let index = signer.index();
@@ -44,6 +45,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         fee_recipients_as_of: change.fee_recipients_as_of,
     };
     partials::write(&path, &partial)?;
+    // Each other operator passes this file to the same command, and so signs the same registrations. The change can be applied once
+    // `threshold` operators have each written such a file.
     terminal::say(&format!(
         "{}: signed by {}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
          of {} operators make the change complete: `phalanx fee-recipient apply`",

@@ -1,24 +1,28 @@
-//! Descriptions and warnings that an operator reads before approving a change that needs a key ceremony.
+//! Descriptions and warnings that an operator reads before and after approving a change.
 
 use change::exit_record::Holder;
-use change::{Content, NewValidators};
+use change::{Content, Entry, NewValidators};
 use cluster::shown_address;
 use cluster::words::{count, duration};
 use dkg::NOTICE_EPOCHS;
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
 
+use super::SAFE_DIGITS;
 use crate::command::changes::pending_changes::PendingChanges;
+use crate::command::changes::screen;
 use crate::command::exit;
 
 /// Returns a warning for each leaving operator who holds *exit files*. An exit file is a fully signed exit, which its holder can publish at
-/// any time. An *ejector* is a program that publishes such files on request.
+/// any time.
 pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
     let record = exit::record::read(pending_changes.node);
     let mut warnings = Vec::new();
     for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
         let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
         if has_files && content.removes(qbft::PeerIndex(position)) {
+            // The leaving operator may also run the cluster's *ejector*, a program that publishes exit files on request. Another operator
+            // then needs exit files of its own.
             warnings.push(format!(
                 "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
                  operator has to collect exit files now",
@@ -68,4 +72,37 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
         }
         None => format!("about {NOTICE_EPOCHS} epochs"),
     }
+}
+
+/// Returns a message that says whose approvals are still missing, and which command those operators have to run. The message ends with a
+/// longer form of the suggestion's ID, which is safe to use with `--yes`.
+pub(in crate::command::changes) fn describe_next_steps(
+    pending_changes: &PendingChanges<'_>,
+    entry: &Entry,
+) -> String {
+    let missing = entry.missing();
+    let id = entry.id;
+    let still_needed = entry.needed.count.saturating_sub(entry.approved().len());
+    if still_needed == 0 {
+        let is_for_exit_files = entry.content().recipient().is_some();
+        if is_for_exit_files {
+            return "Enough operators have approved, so its author gets the files.".to_owned();
+        }
+        return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned();
+    }
+    let approvers = if still_needed >= missing.len() {
+        screen::names(&missing)
+    } else {
+        format!("{still_needed} more of {}", screen::names(&missing))
+    };
+    let instruction = if missing.contains(&pending_changes.board().me()) {
+        "Type this here, and ask the others to type it"
+    } else {
+        "Ask them to type this"
+    };
+    format!(
+        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}\n\
+         With --yes, name it by these digits: {}",
+        &id.hex()[..SAFE_DIGITS]
+    )
 }
