@@ -337,7 +337,7 @@ def hear(
     claim = mark(source, target, slot)
     # `Trust::claimed_floor`. Whatever the code believes beyond this is a step `raise_floor`.
     seen = mark(agreed, *(lower(claim(k), reach(w, s.started(n), k)) for k in (TARGET, SLOT)))
-    # `Trust::finish_raising` asks `Trust::disputes_source` about what `Ledger::reconcile` reports.
+    # `Trust::finish_raising` asks `Trust::has_unconfirmed_source` about what `Ledger::reconcile` reports.
     is_reported = either(is_behind(s, n, seen), s.top(n, SOURCE) + 1 < s.top(n, TARGET))
     is_disputed = both(is_reported, source > higher(agreed, s.top(n, SOURCE)))
 
@@ -350,7 +350,7 @@ def hear(
         return implies(is_lost(s, n, m), either(is_higher, is_source_safe(w, s, n, m)))
 
     return [
-        w.rule("vouching peers", has_honest_peer),  # `Trust::peers_vouch_since`.
+        w.rule("vouching peers", has_honest_peer),  # `Trust::claims_complete_since`.
         w.rule("dispute", no(is_disputed)),
         w.assume("delivery", w.every(is_claimed)),
         w.assume("no hiding vote", w.every(still_shows)),
@@ -410,9 +410,8 @@ def endorse(w: World, s: State, n: Term, c: Term) -> Step:
         s.is_complete(w.lock_of(n)),
         w.rule("one change", no(s.has_promise(n))),  # `require_no_promise`.
         w.rule("true promise", signed_up_to <= last),  # `Ledger::promise_handover`.
-        w.rule(
-            "no change in the wait", no(s.waits(n))
-        ),  # `require_ready_for_ceremony`, which `phalanx edit` does not call.
+        # `require_ready_for_ceremony`, which `phalanx edit` does not call.
+        w.rule("no change in the wait", no(s.waits(n))),
         w.assume("timely meeting", implies(s.is_exposed(n), w.every(lambda d: no(is_pledged(s, n, d))))),
         w.assume("timely promise", implies(w.some(lambda m: is_lost(s, n, m)), w.epoch(s.now + 1) <= last)),
     ], replace(expire(w, s, n, last)[1], endorsed=put(s.endorsed, (n, c), True))

@@ -41,7 +41,7 @@ class Node:
     monitoring: str
     is_confined: bool
     seconds: float = 0
-    # By slot, the milliseconds from the node's attestation data to its signature.
+    # By slot, the milliseconds from the node's decision to its signature. The time before the decision depends on the peers.
     latencies: dict[int, int] = field(default_factory=dict)
 
     @staticmethod
@@ -55,8 +55,8 @@ class Node:
             duties = json.load(answer)["duties"]
         for duty in duties:
             slot = int(duty["slot"])
-            if duty["kind"] == "attester" and slot > WARM_UP_SLOTS and "signed" in duty and "fetched" in duty:
-                self.latencies[slot] = duty["signed"] - duty["fetched"]
+            if duty["kind"] == "attester" and slot > WARM_UP_SLOTS and "signed" in duty and "decided" in duty:
+                self.latencies[slot] = duty["signed"] - duty["decided"]
 
 
 def measure(phalanx: str, slots: int) -> list[Node]:
@@ -77,9 +77,9 @@ def measure(phalanx: str, slots: int) -> list[Node]:
             if measured in (0, slots):
                 for node in nodes:
                     node.seconds = processor_seconds(node.process) - node.seconds
-            if 0 < measured <= slots and measured % 8 == 0:
+            if measured == slots or (0 < measured < slots and measured % 8 == 0):
                 # The middle of a slot has no attestation that the request could delay.
-                time.sleep(SLOT_MS / 4000)
+                time.sleep(SLOT_MS / 2000)
                 for node in nodes:
                     node.note_attestations()
     if devnet.returncode != 0:
@@ -101,7 +101,7 @@ def main() -> None:
         run_in_own_session(sys.argv[2:])
     slots = int(sys.argv[2]) if len(sys.argv) > 2 else 64
     nodes = measure(sys.argv[1], slots)
-    print("| node | median from attestation data to signature | processor time in a slot |\n|---|---|---|")
+    print("| node | median from decision to signature | processor time in a slot |\n|---|---|---|")
     for name, is_confined in [("confined", True), ("`--confine=false`", False)]:
         kind = [node for node in nodes if node.is_confined == is_confined]
         latency = statistics.median(ms for node in kind for ms in node.latencies.values())

@@ -34,7 +34,6 @@ impl Combination<'_> {
         // A task with too few good signatures needs some of its suspects, so verify those now.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
-        self.combine_good(failed);
 
         // A settled task has enough good signatures to interpolate any other share's signature. A suspect is invalid if it differs from the
         // interpolated signature. This comparison is cheaper than a pairing check.
