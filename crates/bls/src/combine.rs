@@ -135,10 +135,12 @@ impl<'a> Combination<'a> {
     /// Returns the tasks that need a search for invalid partial signatures. Tasks with too few partial signatures are not returned.
     fn combine_optimistically(&mut self) -> Vec<usize> {
         let all_tasks: Vec<usize> = (0..self.tasks.len()).collect();
+        // No partial signature has been verified yet, so use the untested ones.
         let mut candidates = self.combine_partials(&all_tasks, PartialStatus::Untested);
         let mut failed = Vec::new();
         let mut entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
-        let are_valid = if let Some(verdict) = self.verifier.check_subgroup_and_verify_all(&entries) {
+        let verdict_if_in_subgroup = self.verifier.check_subgroup_and_verify_all(&entries);
+        let are_valid = if let Some(verdict) = verdict_if_in_subgroup {
             verdict
         } else {
             // At least one result is the identity or outside the subgroup. Set those results aside, and verify the rest.
@@ -161,7 +163,8 @@ impl<'a> Combination<'a> {
         failed.iter().map(|candidate| candidate.task).collect()
     }
 
-    /// Combines each task's partial signatures that have `status`. Skips the tasks that have fewer than the threshold.
+    /// Combines the partial signatures of each task, using only those with the given `status`. Skips a task that has too few of them to
+    /// reach the threshold.
     fn combine_partials(&mut self, task_indices: &[usize], status: PartialStatus) -> Vec<Candidate> {
         let mut combined_tasks = Vec::with_capacity(task_indices.len());
         let mut sums = Vec::with_capacity(task_indices.len());

@@ -166,14 +166,16 @@ fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
     Some((weights, common_denominator))
 }
 
-/// Returns the Lagrange weight of the x-coordinate `place`, for interpolating from the x-coordinates `places` to `target`. The weight is a
-/// reduced fraction with a positive denominator. Returns `None` on overflow.
-fn fraction(target: u8, place: u8, places: &[u8]) -> Option<(i64, i64)> {
+/// Returns the Lagrange weight of the point at `x`, for evaluating the polynomial at `target`. `all_xs` lists the x-coordinates of all
+/// known points.
+///
+/// The weight is a reduced fraction with a positive denominator. Returns `None` on overflow.
+fn fraction(target: u8, x: u8, all_xs: &[u8]) -> Option<(i64, i64)> {
     let mut numerator: i64 = 1;
     let mut denominator: i64 = 1;
-    for other in places.iter().filter(|other| **other != place) {
+    for other in all_xs.iter().filter(|other| **other != x) {
         numerator = numerator.checked_mul(i64::from(target) - i64::from(*other))?;
-        denominator = denominator.checked_mul(i64::from(place) - i64::from(*other))?;
+        denominator = denominator.checked_mul(i64::from(x) - i64::from(*other))?;
     }
     let divisor = greatest_common_divisor(numerator, denominator) * denominator.signum();
     Some((numerator / divisor, denominator / divisor))

@@ -63,7 +63,7 @@ impl Scalar {
 
     pub(crate) fn multiply(&self, other: &Scalar) -> Scalar {
         let mut out = blst_fr::default();
-        // SAFETY: three distinct, initialized blst_fr.
+        // SAFETY: all three pointers refer to initialized values, and `out` overlaps neither input.
         unsafe { blst_fr_mul(&mut out, &self.0, &other.0) };
         Scalar(out)
     }

@@ -71,7 +71,7 @@ pub struct PartialSignature {
 }
 
 impl PartialSignature {
-    /// Decodes the 96-byte compressed form; only the curve is checked.
+    /// Decodes the 96-byte compressed form. Does not check that the point is in the subgroup.
     ///
     /// # Errors
     /// [`Error::Signature`]: the bytes are not a point on the curve, or encode the identity.

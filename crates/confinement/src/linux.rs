@@ -30,8 +30,8 @@ const LANDLOCK: ABI = ABI::V1;
 /// Returns `None` if both work. Returns an explanation if one of their system calls is missing or forbidden.
 ///
 /// # Errors
-/// The test has failed for any other reason. An intruder could cause such a failure by exhausting a resource. So the caller must not turn
-/// confinement off after an error.
+/// Fails if the test breaks down although the system calls may be available. An intruder could cause such a failure by exhausting a
+/// resource. So the caller must not turn confinement off after an error.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
     trial.join().map_err(|_| io::Error::other("the trial has panicked"))?
@@ -52,8 +52,9 @@ fn try_confining_thread() -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// Returns `why` if a system call is missing or forbidden, and passes any other error on. An error without an operating system code counts
-/// as a missing system call.
+/// Returns `Ok(Some(why))` if `error` means that a system call is missing or forbidden. Any other error is returned as it is.
+///
+/// An error without an operating system code counts as a missing system call.
 fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<String>> {
     match error.raw_os_error() {
         None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
@@ -115,7 +116,8 @@ pub fn detach(name: &CStr) -> io::Result<()> {
 /// Confines this process irreversibly. The process can still read the files beneath `readable`, and asks the broker for all other files.
 ///
 /// # Errors
-/// The system has an [`obstacle`] to confinement, or the process has more than one thread. Landlock would restrict only the calling thread.
+/// Fails if the system has an [`obstacle`] to confinement. Also fails if the process has a second thread, because Landlock restricts only
+/// the calling thread.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("the process has more than one thread"));
@@ -133,12 +135,13 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
 }
 
 /// Forks this process, which must have only one thread. The child is confined, and returns from this function. The parent acts as the
-/// child's broker, and then exits with the child's status. If the system does not support confinement, this function returns without
-/// forking.
+/// child's broker, and then exits with the child's status. `access_to` tells the broker what the child may do with a path.
+///
+/// If the system does not support confinement, this function returns without forking.
 ///
 /// # Errors
 /// The system lacks a resource, or the child is killed or cannot be confined.
-pub fn confine_if_supported(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
+pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if obstacle()?.is_some() {
         return Ok(());
     }
@@ -155,7 +158,7 @@ pub fn confine_if_supported(right: impl Fn(&Path) -> Option<Right> + Sync) -> io
         child => child,
     };
     drop(child_end);
-    serve(&broker_end, right, |_| {});
+    serve(&broker_end, access_to, |_| {});
     let mut status = 0;
     // SAFETY: the call writes only to `status`, which outlives it.
     let ended_process = unsafe { libc::waitpid(child, &raw mut status, 0) };

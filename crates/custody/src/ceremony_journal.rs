@@ -124,8 +124,7 @@ impl CeremonyJournal {
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            // A gap and a failed decryption get the same error. Its message first suggests a wrong key or passphrase. Failing that, it
-            // tells the operators to repeat the ceremony, but only if none of them has received a cluster lock.
+            // A gap and a failed decryption get the same error, so the message has advice for both.
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,

@@ -24,8 +24,10 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Carries the operator's consent over to new key shares. Keeps only the exits that the old share has validly signed. `lock` is the old
-    /// cluster lock, and `share` is the old share's number.
+    /// Returns the operator's consent to sign `exits` again with new key shares. The old share's signature on an exit proves that consent,
+    /// so an exit without a valid signature is left out.
+    ///
+    /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(
         exits: &[(GroupKey, SignedVoluntaryExit)],
         lock: &Lock,

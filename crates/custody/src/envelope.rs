@@ -50,8 +50,9 @@ impl EnvelopeKey {
 
     /// Decrypts an envelope, and returns its signatures unverified. Returns `None` if the envelope is damaged or was made for another key.
     pub fn open(&self, envelope: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
-        // The parts are not signatures, but pieces of a signature's length. Joined, they hold a length, a ciphertext and padding.
-        let bytes: Vec<u8> = envelope.iter().flat_map(|part| part.0).collect();
+        // An envelope is a byte string that was cut into 96-byte chunks, so that it fits a list of signatures. The string consists of the
+        // ciphertext's length, the ciphertext, and padding.
+        let bytes: Vec<u8> = envelope.iter().flat_map(|chunk| chunk.0).collect();
         let (length, rest) = bytes.split_first_chunk()?;
         let encrypted = rest.get(..u32::from_be_bytes(*length) as usize)?;
         let decryptor = age::Decryptor::new_buffered(encrypted).ok()?;

@@ -333,7 +333,7 @@ pub enum Error {
 /// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
 pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
-        // The last advice is to run the command as a user who has the permission.
+        // The operator can either grant the permission, or run the command as a user who already has it.
         io::ErrorKind::PermissionDenied => {
             "The user that runs this has no permission: change the owner or the mode of the file and of the directories above \
              it, or run this as the user that has it"

@@ -105,8 +105,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Looks up the request's items in the ledger, and returns a signing permit for the items that are on disk. This call records nothing,
-    /// so an earlier call must have recorded the items.
+    /// Returns a signing permit for the requested blocks and attestations that the ledger has already recorded on disk. This call is only a
+    /// lookup, and records nothing.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
@@ -164,13 +164,13 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map's key is the signing root, and whether the message is a block or an attestation. A block and a bare block root have the same
-/// signing root, but only the block may be signed. So the two must not share a group.
+/// The map's key is the signing root and a flag, which is true if a permit can list the message. The flag separates a block from a
+/// `Signed::BlockRoot`, which is a proposal without its block. Both have the same signing root, but only the full block may be signed.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {
-        let is_block_or_attestation = message.item().is_some();
-        groups.entry((message.signing_root(), is_block_or_attestation)).or_default().push(position);
+        let can_be_in_permit = message.item().is_some();
+        groups.entry((message.signing_root(), can_be_in_permit)).or_default().push(position);
     }
     groups
 }

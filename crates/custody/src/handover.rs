@@ -50,7 +50,7 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
-        // A ceremony that replaces the key shares leaves a promise in the ledger. So a ledger without a promise counts as unchanged.
+        // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
         // The shares may still sign in the current epoch, so never report an earlier epoch.
         Command::SignedUpTo => match require_no_promise(ledger) {
@@ -72,10 +72,10 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command when there is proof that the cluster lock was replaced. The proof has given the key shares a permanent last epoch.
+/// Executes a command after the key shares have got a permanent last epoch, from a proof that their cluster lock was replaced.
 ///
-/// `Release` reports success, but changes nothing. `Promise(requested)` still gets the reply `Late` if the shares have signed after
-/// `requested`. Such a signature can date from before the proof arrived.
+/// `Release` reports success, but changes nothing. `Promise(last)` gets the reply `Late` if the shares have signed after the epoch `last`.
+/// They may have done so before the proof arrived.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -106,8 +106,8 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
 
 /// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.
 ///
-/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. The history also forbids a source
-/// before `last - 1`, which is the highest source that the old shares can have used.
+/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. The old shares may have used a source
+/// as high as `last - 1`, so the history also forbids any lower source.
 ///
 /// The history's genesis validators root is zero. The node fills in the real root at its first start.
 pub fn initial_history(

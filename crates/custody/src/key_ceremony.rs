@@ -49,7 +49,8 @@ impl KeyCeremony {
     /// Whether the ceremony's journal was encrypted with this passphrase, so that the ceremony cannot resume without it.
     pub fn needs_passphrase(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
         let opens_with = |candidate| CeremonyJournal::open(journal, key, candidate, ceremony).is_ok();
-        // A journal that was written without a passphrase also opens when a passphrase is given. The last test rules that case out.
+        // A journal that was written without a passphrase opens with any passphrase. So also check that the journal does not open without
+        // one.
         journal.exists() && opens_with(Some(passphrase)) && !opens_with(None)
     }
 

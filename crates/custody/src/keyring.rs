@@ -128,12 +128,11 @@ impl Keyring {
         keyring
     }
 
-    /// Converts a [`Permit`] into the [`SigningPermit`] that signing requires. Keeps only the validators whose whole keys are in this
-    /// keyring.
+    /// Converts a [`Permit`] into the [`SigningPermit`] that signing requires. Keeps only the validators for which this keyring has the
+    /// whole key, as opposed to a share. The validator client of a test network signs with such keys.
     ///
-    /// The validator client of a test network uses this function. A [`SigningPermit`] normally proves that a record is on disk, whereas a
-    /// [`Permit`] may come from an in-memory ledger. The conversion is safe anyway, because the holder of a whole key can sign without any
-    /// permit.
+    /// A [`SigningPermit`] normally proves that a record is on disk, but `permit` may come from an in-memory ledger. The conversion is safe
+    /// anyway, because the holder of a whole key can sign without any permit.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

@@ -221,9 +221,9 @@ impl Store for SqliteStore {
 
 impl Drop for SqliteStore {
     fn drop(&mut self) {
-        // Only a store on a read-only disk, or an in-memory copy, has no lock file.
-        let is_read_only = self.lock.is_none();
-        if self.is_broken || is_read_only {
+        // A store without a lock file cannot write to the disk. Either the disk is read-only, or the store is an in-memory copy.
+        let can_write_to_disk = self.lock.is_some();
+        if self.is_broken || !can_write_to_disk {
             return;
         }
         if let Err(error) = self.finish() {
@@ -303,9 +303,11 @@ impl State<'_> {
     /// Deletes the records below their validator's *floor*, and removes the deleted rows from the digest. The floor is a lower bound that
     /// already forbids whatever those records forbid.
     ///
-    /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The record has
-    /// two jobs. It forbids double votes and surrounded votes, whose targets are all below the floor's target. It also forbids surrounding
-    /// votes, whose sources are lower than its own, and so below the floor's source. The floor therefore does both jobs.
+    /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The floor then
+    /// forbids every vote that conflicts with the deleted attestation:
+    ///
+    /// - A double vote or a surrounded vote has at most the attestation's target. So its target is below the floor's target.
+    /// - A surrounding vote has a lower source than the attestation. So its source is below the floor's source.
     ///
     /// A record with the floor's own target or slot always stays, so that the same message can be signed again.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {

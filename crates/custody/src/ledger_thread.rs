@@ -90,8 +90,8 @@ struct LedgerThread<S: Store, F> {
     /// The last epoch in which the key shares may sign, if a ceremony has set one for its handover to new shares. This limit can be
     /// withdrawn.
     promised_handover: Option<Handover>,
-    /// The permanent limit on the key shares: the last epoch in which they may sign. `None` until there is proof that the cluster lock was
-    /// replaced. The ledger describes any last epoch with a `Handover`.
+    /// The last epoch in which the key shares may sign, once there is proof that the cluster lock was replaced. Unlike `promised_handover`,
+    /// this limit is permanent.
     expiry: Option<Handover>,
     /// The validators for which the ledger was found to be behind: this node had signed more than the ledger recorded. The next
     /// `fast_forward` reports them to the node, and empties this list.
@@ -195,8 +195,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns a signing permit, which proves that the ledger has recorded the request's items. The permit leaves out unrecorded items, and
-    /// the items of slashed validators.
+    /// Returns a signing permit for the requested items that the ledger has already recorded. Leaves out the items of slashed validators.
+    /// Records nothing.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
@@ -216,15 +216,16 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Note the validators that are definitely behind, and do so before the write. A write can fail and still reach the disk. A retry
-        // would then find the ledger up to date, and report nothing. `unreported` keeps these validators until a call succeeds.
-        let definitely_behind = ledger.lacking(&seen);
+        // Find the validators for which the ledger certainly lacks a signature. Do so before the write, because a write can fail and still
+        // reach the disk. A retry would then find the ledger up to date, and report nothing. `unreported` keeps these validators until a
+        // call succeeds.
+        let certainly_behind = ledger.lacking(&seen);
         let is_superseded =
-            |earlier: &Behind| definitely_behind.iter().any(|behind| behind.key == earlier.key);
+            |earlier: &Behind| certainly_behind.iter().any(|behind| behind.key == earlier.key);
         self.unreported.retain(|earlier| !is_superseded(earlier));
-        self.unreported.extend(definitely_behind);
-        // `reconcile` writes the marks. It returns the validators that are definitely behind, and those that are possibly behind. The first
-        // group is already in `unreported`, so add only the second.
+        self.unreported.extend(certainly_behind);
+        // `reconcile` writes the marks, and returns the same validators again. It also returns uncertain cases, where an earlier call may
+        // have raised a target epoch without its source epoch. Add only the uncertain cases.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         self.unreported.extend(reconciled.into_iter().filter(|behind| !behind.is_certain()));
         for (key, mark) in seen {
@@ -233,15 +234,15 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(std::mem::take(&mut self.unreported))
     }
 
-    /// Executes a ceremony's command. The command may set or withdraw a last epoch for the key shares. The thread remembers the result, in
-    /// case the ledger has to be reopened.
+    /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
-        // `expiry` is a permanent last epoch, which a command must not withdraw.
+        // If `expiry` is set, the last epoch is permanent, and the command must not withdraw it.
         let reply = match self.expiry {
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
         };
+        // Keep a copy of the ledger's last epoch, in case the ledger has to be reopened.
         self.promised_handover = ledger.handover();
         Ok(reply)
     }
@@ -281,19 +282,22 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Opens the ledger's file again, and restores what this process knows.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // The ledger remembers what *earlier* processes have signed. If peers have seen more than that, the ledger has lost records. A
-        // reopened ledger would count this process's own records as earlier ones, which could hide such a loss. So `continuing` gives it
-        // the values from before the reopening.
+        // `inherited` is what *earlier* processes have signed. If peers have seen more than that, the ledger has lost records.
+        //
+        // A reopened ledger would count this process's records as inherited too, which could hide such a loss. So keep the original
+        // `inherited`.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
     }
 
-    /// Repairs a reopened ledger, in case an older copy has replaced its file. Writes three things from this process's memory:
+    /// Repairs a reopened ledger, in case an older copy has replaced its file.
     ///
-    /// - each validator's highest signed epochs and slot;
-    /// - `expiry`, the permanent last epoch of the key shares, which is set once their cluster lock is proven to be replaced;
-    /// - `promised_handover`, the last epoch that a ceremony has set and may still withdraw.
+    /// Writes each validator's highest signed epochs and slot back from memory. Also writes back any epoch after which the key shares must
+    /// not sign. That limit has two sources:
+    ///
+    /// - `expiry` comes from a proof that the cluster lock was replaced, and is permanent.
+    /// - `promised_handover` comes from a ceremony, which may still withdraw it.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
@@ -302,7 +306,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         if let Some(handover) = self.promised_handover {
             let acceptance = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
-            // The ledger refuses the last epoch if it has a signature from a later epoch.
+            // The ledger refuses this limit if the shares have already signed in a later epoch.
             acceptance.map_err(|epoch| {
                 format!(
                     "it has signed in epoch {epoch}, after its key shares expired in epoch {}",
@@ -330,7 +334,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 /// honest peer never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
-    // These are the highest target epoch and the highest block slot that anyone can have signed when `one_epoch_ahead` is reached.
+    // An honest node cannot exceed this target epoch or this block slot before `one_epoch_ahead`.
     let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
     let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
         source: epochs.source.min(limits.last_target()),

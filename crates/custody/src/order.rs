@@ -93,11 +93,11 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns the ledger's entry (*item*) for a block or an attestation. These two are signed only if a permit lists their item. Returns
-    /// `None` for all other messages.
+    /// Returns the ledger entry (*item*) that a permit must list before this message is signed. Only attestations and full blocks have an
+    /// item.
     ///
-    /// A [`Signed::BlockRoot`] deliberately has no item, because its slot cannot be checked without the block. It still counts as a block,
-    /// and so needs a permit. No permit can list it, so it is never signed.
+    /// A [`Signed::BlockRoot`] deliberately has none, because its slot cannot be checked without the block. But `required_authorization`
+    /// still demands a permit for it, so it is never signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -152,7 +152,7 @@ impl SigningOrder {
         }
     }
 
-    /// An order of exits.
+    /// Builds a request to sign the exits that the operator has consented to. `until` is the deadline for signing.
     pub fn exits(exits: &Consent<(GroupKey, VoluntaryExit)>, spec: &Spec, until: Instant) -> SigningOrder {
         let messages = exits.messages().iter().map(|(key, exit)| (*key, Signed::Exit(*exit).into()));
         SigningOrder { messages: OrderedMessage::all(messages, spec), until }
@@ -182,7 +182,8 @@ impl SigningOrder {
         SigningOrder { messages: registrations.messages().iter().map(order).collect(), until }
     }
 
-    /// Copies the messages at `positions` into a new order, for a retry. Signing twice is safe, because BLS signatures are deterministic.
+    /// Returns a new `SigningOrder` with only the messages at `positions`, for a retry. Signing twice is safe, because BLS signatures are
+    /// deterministic.
     #[must_use]
     pub fn copy_subset(&self, positions: &[usize], until: Instant) -> SigningOrder {
         SigningOrder {

@@ -174,8 +174,8 @@ impl SharedState {
         let mut granted = BTreeSet::new();
         for (duty, items) in by_duty {
             let request = slashing::Request { duty, items };
-            // This request is only a lookup. It grants the items that the ledger has already recorded and still permits. If the request
-            // fails, the duty's items are left out, and so are not signed.
+            // `PermitToSign` records nothing. Its answer lists the items that the ledger has already recorded and still permits. If the
+            // request fails, the duty's items are left out, and so are not signed.
             if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }

@@ -54,11 +54,11 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // `permit_again` grants only the items that are already recorded.
+        // `permit_again` looks up the items that are already recorded.
         let recorded = ledger.permit_again(request)?;
-        // Signing requires a record on disk. All records of this store are on disk, so the permit keeps every validator's items.
-        let keep_validator = true;
-        Ok(SigningPermit::new(&recorded, |_validator| keep_validator))
+        // Signing requires a record on disk. This store writes every record to disk, so all recorded items may be signed.
+        let may_sign = |_: &GroupKey| true;
+        Ok(SigningPermit::new(&recorded, may_sign))
     }
 }
 
@@ -66,8 +66,9 @@ impl LedgerStore for SqliteStore {
 /// signature.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // This store has its records only in memory, but signing requires a record on disk. So keep the refusals, and drop every grant.
         let recorded = ledger.permit_again(request)?;
-        Ok(SigningPermit::new(&recorded, |_validator| false))
+        // Signing requires a record on disk, and this store has none. So the permit grants nothing, and only passes the refusals on.
+        let may_sign = |_: &GroupKey| false;
+        Ok(SigningPermit::new(&recorded, may_sign))
     }
 }

@@ -34,22 +34,22 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// A keystore cannot be opened. A missing share alone is no error, and neither is a keystore that the lock does not list. But if both
-    /// occur, that keystore is reported as the likely cause of the missing share.
+    /// Fails if a keystore cannot be opened. Also fails if a share is missing while the directory has a keystore that the lock does not
+    /// list.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;
-        let mut foreign_errors = Vec::new();
+        let mut unlisted_keystore_errors = Vec::new();
         let mut shares = Vec::new();
         for keystore in loaded {
             match share_of(keystore, &owners, lock) {
                 Ok(share) => shares.push(share),
-                Err(error) => foreign_errors.push(error),
+                Err(error) => unlisted_keystore_errors.push(error),
             }
         }
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        // Ignore a foreign keystore if all shares are present. If a share is missing, report the foreign keystore as the likely cause.
-        if let Some(error) = foreign_errors.into_iter().next()
+        // Ignore an unlisted keystore if all shares are present. If a share is missing, report the unlisted keystore as the likely cause.
+        if let Some(error) = unlisted_keystore_errors.into_iter().next()
             && validators.len() < lock.validators.len()
         {
             return Err(error);

@@ -47,8 +47,8 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Starts one of our announcements by asking the caller to encode it.
-    pub(crate) fn encode(&mut self, content: Announcement, out: &mut Vec<Output>) {
+    /// Asks the caller to encode one of our announcements. The caller's answer goes to [`Self::begin`], which collects the endorsements.
+    pub(crate) fn request_encoding(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
     }
@@ -129,8 +129,9 @@ impl Announcements {
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // Our signature may come from an earlier attempt, before this node lost its journal. The peer could then have two endorsed
-        // announcements on this topic. So require that we have endorsed this digest in the current attempt.
+        // One of these signatures is ours. But we may have made it in an earlier attempt at the ceremony, before this node lost its
+        // journal. The peer could then have two endorsed announcements on this topic. So require that we have endorsed this digest in the
+        // current attempt.
         let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
         if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));

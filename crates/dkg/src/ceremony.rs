@@ -22,7 +22,7 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output belongs to the end of a ceremony, whether it has finished or failed.
+/// Whether this is one of the outputs with which a ceremony finishes or fails.
 ///
 /// A restarted node replays its journal, and carries out only these outputs of the replay. [`Ceremony::resume`] recreates any other output
 /// that is still due.
@@ -118,11 +118,11 @@ impl Ceremony {
     /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
     /// that are still due.
     ///
-    /// Of the replayed outputs, only the final ones are kept (see [`is_final_output`]). Each unanswered request to the caller is then added
-    /// again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
+    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Each unanswered request to the caller is then
+    /// added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
-        // Always tell the peers which stage this node has reached. A peer may be waiting for that report, even if this node has finished.
+        // Tell the peers which stage this node has reached. Even if this node has finished, a peer may still be waiting to hear that.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
@@ -167,10 +167,10 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether this node has signed the lock, so that another operator may already have a complete lock.
+    /// Whether the other operators can complete the lock without any further signature from this node.
     ///
-    /// A node that is leaving the cluster does not sign the lock, so the others can complete the lock without it. Such a node therefore
-    /// counts as having signed once it reaches [`Stage::NodeSignatures`].
+    /// That is so once this node has signed the lock. A node that is leaving the cluster never signs, so it only has to reach
+    /// [`Stage::NodeSignatures`].
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -224,8 +224,8 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // Once this node has signed the lock, it continues even if a peer gives up. A third operator may lack nothing but this node's
-            // messages to finish.
+            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may need only this node's messages
+            // to finish.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
@@ -310,14 +310,16 @@ impl Ceremony {
     /// Returns the operators whose key shares have yet to sign in the current stage.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
-        if self.stage == Stage::Lock && self.handover.epoch_to_promise(&self.plan).is_some() {
+        let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
+        if self.stage == Stage::Lock && is_last_epoch_unrecorded() {
             return vec![self.plan.me()];
         }
         // A node that is leaving the cluster collects no signatures.
         if self.is_leaving() {
             return Vec::new();
         }
-        // Each object has its own list of missing signers. Return the longest list, which is empty only if nothing is missing at all.
+        // Each object has its own list of missing signers. The longest list stands in for all of them, although it may leave some operators
+        // out. It is empty only if no signature is missing.
         let objects = self.objects_to_sign();
         let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()
@@ -394,7 +396,7 @@ impl Ceremony {
             // The last epoch is computed from the old operators' reports of their latest signed epochs. Begin to broadcast our report, and
             // check the reports that have arrived.
             if let Some(report) = self.handover.report(&self.plan, session) {
-                self.announcements.encode(report, out);
+                self.announcements.request_encoding(report, out);
             }
             self.handover.check(session)?;
         }
@@ -451,7 +453,7 @@ impl Ceremony {
             self.plan.key.sign(&self.draft.hash().0).to_vec()
         };
         self.node_signatures.insert_if_absent(self.plan.me(), signature.clone());
-        self.announcements.encode(Announcement::NodeSignature(signature), out);
+        self.announcements.request_encoding(Announcement::NodeSignature(signature), out);
     }
 
     /// Verifies the node signature of each operator of the new lock, and returns these signatures in the operators' order. An operator that

@@ -209,8 +209,7 @@ impl Frost {
                 return Err(Failure { culprits, cause: Cause::Share(validator) });
             }
         }
-        // Even if every dealer's share is valid, a sum can be zero. No dealer is then named above, and one of the following `map_err` calls
-        // reports the failure.
+        // A sum can be zero even if every dealer's share is valid. No dealer is to blame for that, so the errors below name no culprit.
         let zero_share =
             |member| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
         let sum = summed_commitment.map_err(Failure::without_culprit)?;

@@ -48,8 +48,8 @@ impl HandoverAgreement {
         }
     }
 
-    /// Returns the announcement of the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not answered
-    /// yet, or if we have already announced that epoch.
+    /// Returns our *report*, which announces the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not
+    /// answered yet, or if we have already made a report.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
         // The peers compute the old shares' expiry from these reports. A second, different report could make them disagree, so report only
         // once.
@@ -97,8 +97,8 @@ impl HandoverAgreement {
     /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
     /// All operators compute the same result.
     ///
-    /// At most f operators may lie. So the f highest reports are discarded, and the result is the highest remaining report plus
-    /// `NOTICE_EPOCHS`. An honest operator has reported at least that much, so liars cannot postpone the result.
+    /// At most f operators may lie, so the f highest reports are discarded. The highest remaining report cannot exceed every honest report,
+    /// so liars cannot postpone the result. The result is that report plus `NOTICE_EPOCHS`.
     ///
     /// Liars could make the result too early. An honest ledger that has already signed in a later epoch then refuses the result, and the
     /// ceremony fails.
@@ -114,8 +114,8 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the old shares' last epoch, if our ledger has yet to *promise* it: to record that the shares sign nothing later. This node
-    /// must not sign the new lock before that record exists.
+    /// Returns the last epoch in which the old shares may sign, if our ledger has not recorded that limit yet. The record is called a
+    /// *promise*. This node must not sign the new lock before the promise exists.
     ///
     /// Only dealers have old shares, so any other node gets `None`.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {

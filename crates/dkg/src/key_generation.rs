@@ -16,13 +16,15 @@ pub(crate) enum KeyGeneration {
 }
 
 impl KeyGeneration {
-    /// Selects the algorithm. New shares of existing keys always use Pedersen. New keys use the algorithm that the definition names.
+    /// Selects the algorithm:
     ///
-    /// The exception is a running cluster that adds validators, if all its nodes are known to run Phalanx. Such a cluster always uses
-    /// FROST, because Charon's variant of Pedersen lets a few colluding operators choose and learn a new key.
+    /// - New shares of existing keys always use Pedersen.
+    /// - New keys use FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of Pedersen lets a few colluding
+    ///   operators choose and learn a new key.
+    /// - Any other new keys use the algorithm that the definition names.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         let definition_names_pedersen = plan.definition.dkg_algorithm == "pedersen";
-        // The plan of a new cluster does not know which clients the operators run. So a new cluster always follows its definition.
+        // This is always true for a new cluster, because its operators' clients are unknown.
         let may_include_charon = !plan.is_phalanx_only();
         if plan.is_reshare() || (definition_names_pedersen && may_include_charon) {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
@@ -41,11 +43,11 @@ impl KeyGeneration {
     ) -> Result<(), bls::Error> {
         match self {
             KeyGeneration::Frost(frost) => {
-                announcements.encode(frost.deal(seed)?, out);
+                announcements.request_encoding(frost.deal(seed)?, out);
                 out.extend(plan.others().map(|to| Output::Shares { to, shares: frost.shares_for(to) }));
             }
             KeyGeneration::Pedersen(pedersen) => {
-                announcements.encode(pedersen.announce_key(plan, seed)?, out)
+                announcements.request_encoding(pedersen.announce_key(plan, seed)?, out)
             }
         }
         Ok(())
@@ -62,7 +64,7 @@ impl KeyGeneration {
         match self {
             KeyGeneration::Frost(frost) => {
                 if let Some(keys) = frost.compute()? {
-                    announcements.encode(keys, out);
+                    announcements.request_encoding(keys, out);
                 }
                 frost.is_agreed()
             }

@@ -121,8 +121,8 @@ impl Pedersen {
             announced.record(key, plan.validators() as usize);
             return Ok(());
         }
-        // A valid message has at most one entry per operator. The cluster may grow or shrink, so allow the larger of the two sizes. A
-        // longer message must contain an invalid operator index.
+        // A valid message has at most one entry per member of the new cluster, or one per operator that takes part. Allow the larger of
+        // these two counts. A longer message must contain an invalid operator index.
         let max_entries = plan.members().len().max(plan.operators().into());
         if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
@@ -142,14 +142,14 @@ impl Pedersen {
         if is_duplicate {
             return Ok(());
         }
-        // An honest peer sends at most two early messages per validator of the first batch: its deals and its responses. A further message
-        // fails the ceremony.
+        // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
+        // and its responses.
         //
-        // It would be wrong to drop the message and wait for a resend. The journal records only a message's first copy. After a crash, the
-        // replay would drop that copy again, and the resent copy would be missing.
+        // An excess message fails the ceremony. Dropping it and waiting for a resend would not survive a crash. The journal records only
+        // the first copy of a message, and the replay would drop that copy again.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
-            // `Cause::OperatorIndex` is the general cause for a message that the sender may not send.
+            // Despite its name, this cause covers any message that the sender is not allowed to send.
             return Err(Cause::OperatorIndex);
         }
         self.early_messages.push((from, message));
@@ -182,7 +182,8 @@ impl Pedersen {
             if self.current.end == self.instances.len() {
                 break;
             }
-            // Every peer has completed the current batch, so the messages of the previous batch need never be resent.
+            // A slower peer may still need our messages of the current batch. But every peer is past the previous batch, so drop that
+            // batch's messages.
             self.instances[self.previous.clone()].iter_mut().for_each(Instance::drop_all_but_keys);
             let next_end = self.instances.len().min(self.current.end + self.batch_size);
             self.previous = self.current.clone();
@@ -227,12 +228,14 @@ impl Pedersen {
     /// The operators whose messages are missing.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         if self.ceremony_keys.is_none() {
+            // Key generation has not begun, because some operators have yet to announce their ephemeral keys.
             return self.keys.missing(plan.participants());
         }
         self.awaited(plan).unwrap_or_default()
     }
 
-    /// Creates one instance per validator, and processes the queued messages. Returns false if an ephemeral key is still missing.
+    /// Creates one instance of the Pedersen protocol per validator, and processes the queued messages. Returns false if an ephemeral key is
+    /// still missing.
     fn begin_instances(&mut self, plan: &Plan) -> Result<bool, Failure> {
         if !self.keys.missing(plan.participants()).is_empty() {
             return Ok(false);
@@ -244,7 +247,7 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        // The ephemeral keys are complete, so ours is among them. This node has therefore drawn its ephemeral secret.
+        // Our ephemeral public key is among `keys`, so this node has already drawn the matching secret.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
         // Handle the messages that were queued while a key was missing.
@@ -272,9 +275,11 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // An expected key is absent. If the member has nevertheless announced enough keys, then one of its keys must be wrong.
+            // An expected key is absent. If the peer has nevertheless announced enough keys, then one of them must be wrong. This does not
+            // apply to a leaving peer, which gets no share.
             let has_announced_enough = announced.keys.len() >= self.current.end;
-            if has_announced_enough && plan.share_of(peer).is_some() {
+            let gets_share = plan.share_of(peer).is_some();
+            if has_announced_enough && gets_share {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::ShareKeys(peer) });
             }
             missing.push(peer);
@@ -294,8 +299,8 @@ impl Pedersen {
         let Some(share) = plan.share_of(peer) else {
             // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
             let has_arrived = announced.empty_count > position;
-            // If we sent our next deals before that announcement, a Charon node would confuse the two messages. So we wait for the
-            // announcement, unless all nodes run Phalanx.
+            // A Charon node gets confused if our deals for the next validator overtake that announcement. So wait for the announcement,
+            // unless all nodes run Phalanx.
             return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {

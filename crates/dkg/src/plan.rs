@@ -138,8 +138,10 @@ impl Plan {
         self.cluster_to_reshare().is_some()
     }
 
-    /// Whether this ceremony sets a last epoch for the old shares. Without such a handover, all nodes must be stopped for two epochs before
-    /// they use the new shares.
+    /// Whether this ceremony has a *handover*: the operators agree on the last epoch in which the old shares may sign. Charon does not
+    /// support that.
+    ///
+    /// Without a handover, all nodes must be stopped for two epochs before they use the new shares.
     pub fn has_handover(&self) -> bool {
         self.is_reshare() && self.is_phalanx_only()
     }

@@ -56,8 +56,8 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// The signatures of `threshold` operators have to be decompressed, which is slow (see [`is_in_quorum`]). Once this node has signed, it
-    /// only waits for its peers. So it uses that time, and decompresses such signatures as they arrive.
+    /// The signatures of `threshold` operators have to be decompressed, which is slow (see [`is_in_quorum`]). This node is idle after it
+    /// has signed. So from then on, this function decompresses those operators' signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -212,8 +212,8 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 /// Whether the operator is in *our quorum*. That quorum consists of `threshold` operators with consecutive share numbers, and includes this
 /// node.
 ///
-/// Only the quorum's signatures are decompressed. A signature from outside the quorum is interpolated from them, and compared with the
-/// received bytes, which is faster. With consecutive share numbers, the interpolation needs no division.
+/// Decompression is slow, so only the quorum's signatures are decompressed. Any other operator's signature is interpolated from them, and
+/// must match the bytes that the operator has sent. With consecutive share numbers, the interpolation needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
@@ -242,8 +242,9 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 ///
 /// Fails if the set names other validators or has an invalid point.
 ///
-/// `known_partials` enables a shortcut. It has one list per validator, with the decoded signatures of `threshold` other operators. This
-/// operator's signatures are then interpolated from those lists and compared with the bytes, which is faster than decompressing.
+/// `known_partials` enables a shortcut. It has one list per validator, with the decoded signatures of `threshold` other operators. The
+/// signatures of `from` are then interpolated from those lists, and compared with the bytes in `set`. That is faster than decompressing the
+/// bytes.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

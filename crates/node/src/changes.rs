@@ -82,8 +82,10 @@ pub(crate) fn tasks(
         ),
         ("the task that follows suggested changes", opened_recovery.clone().then(follow_suggestions).boxed()),
         (
-            // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares. `recovery::run` returns if its host
-            // cannot start. That failure must not stop the node, so the task then waits forever instead of ending.
+            // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares.
+            //
+            // `recovery::run` returns if it cannot set up its networking. A task that ends would stop the node, so this task then waits
+            // forever.
             "the task that exchanges ends and parcels",
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
@@ -156,8 +158,8 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // The node keeps a record of the signed exits that suggestions have handed out. Update that record before `sweep` deletes old
-        // suggestions. A node that was offline may only just have learned of such a suggestion.
+        // The node records who has received signed exits, and learns that from the suggestions. Update the record before `sweep` deletes
+        // old suggestions. If the node was offline, even an old suggestion may be new to it.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -188,8 +190,10 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators have received signatures of exits through the suggestions on the board. The board is deleted at the switch
-    /// to the next lock, but these signatures stay valid.
+    /// Records which operators have received signatures of exits through a suggested change.
+    ///
+    /// These signatures stay valid forever. But the list of suggested changes (the *board*) is deleted when the node moves to the next
+    /// cluster lock, so a separate record is needed.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
@@ -220,8 +224,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Publishes this operator's partial signatures on the board. `phalanx approve` made them, and the node has held them back until now.
-    /// If they are unusable, puts a statement of failure there instead.
+    /// Publishes this operator's partial signatures for the suggested change `id`. `phalanx approve` made them, and the node has held them
+    /// back until now. If they are unusable, announces that the change has failed on this node.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
         let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
@@ -247,9 +251,8 @@ impl Changes<'_> {
     /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
-        let unconfined_reason = &self.recovery.context.open;
-        let is_sandboxed = unconfined_reason.is_none();
-        if is_sandboxed {
+        let is_unconfined = self.recovery.context.open.is_some();
+        if !is_unconfined {
             return Ok(());
         }
         self.ceremony.begin(id)?;
@@ -257,12 +260,14 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Keeps this node's ceremony running, and reports its result on the board.
+    /// Keeps this node's ceremony running, if it has one. Records the result in the list of suggested changes (the *board*).
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
+        // `id` names the suggested change that the ceremony carries out.
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
         self.report_new_lock(id, now)?;
         match self.ceremony.poll(self.stored.board.entry(id)) {
             None => Ok(()),
+            // This node's operator has left the cluster.
             Some(Ended::Left(last_epoch)) => self.finish_as_leaving_operator(id, last_epoch, now),
             Some(Ended::Failed) => self.clean_up_failed_ceremony(id, now),
         }
@@ -288,8 +293,10 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // A leaving operator reports the change too. If many operators leave, the remaining operators are too few to prove the change. A
-        // report without a last epoch would wrongly say that the key shares are unchanged, so the epoch must be known.
+        // It takes enough operators' reports to prove a change. If many operators leave, the remaining ones are too few. So a leaving
+        // operator reports too.
+        //
+        // Skip the report if the last epoch is unknown. Without that epoch, the report would wrongly say that the key shares are unchanged.
         if last_epoch.is_some() {
             let report = self.stored.board.report_change(id, last_epoch, now).ok();
             self.store(report)?;
@@ -315,7 +322,7 @@ impl Changes<'_> {
         self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }
 
-    /// Writes the statement to disk, if there is one.
+    /// Writes `statement` to disk. Does nothing for `None`.
     fn store(&mut self, statement: Option<Statement>) -> Result<(), store::Error> {
         let Some(statement) = statement else { return Ok(()) };
         self.stored.store(&statement)

@@ -116,8 +116,9 @@ impl Keeper {
                 let (custody, _) = self.opened()?;
                 Ok(Answer::Custody(custody.answer(custody_request).await))
             }
-            // `Prepare` asks the keeper to read its files. `Prepared` reports that the node has bound its ports.
+            // Load the cluster lock, the identity key and the keystores.
             Request::Prepare(PreloadedFiles(preloaded)) => done(block_in_place(|| self.prepare(preloaded))),
+            // The node reports that it has bound its ports.
             Request::Prepared => {
                 self.signal_prepared();
                 Ok(Answer::Done)
@@ -133,6 +134,7 @@ impl Keeper {
             Request::Open { chain, has_new_shares, is_unused } => {
                 self.open(&chain, has_new_shares, is_unused).await.map(Answer::StartupChecks)
             }
+            // The node waits for more key shares to be decrypted.
             Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
             Request::StoreChain(chain) => {
                 // Refuse the request until the ledger is open.
@@ -233,6 +235,7 @@ impl Keeper {
             lock: Arc::downgrade(&lock),
         };
         self.member.set(member).map_err(|_| refused("the node is prepared already"))?;
+        // This is a real start, and not a test of whether the node could start.
         let is_trial = false;
         let keystores = read_files(&self.config, &public_shares, is_trial)?;
         *self.awaiting_open.lock() = Some((lock, keystores));
@@ -261,15 +264,15 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // A separate file holds the proofs that this cluster lock was replaced, if it was. Such a proof gives the key shares a last epoch,
-        // which an old copy of the ledger may lack. Record that epoch before any permit is requested, so that old and new shares never sign
-        // in the same epoch.
+        // A separate file records how past changes of the cluster ended. If a change has replaced this lock, the key shares have a last
+        // epoch, which an old copy of the ledger may lack. Record that epoch before any permit is requested, so that old and new shares
+        // never sign in the same epoch.
         let change_outcomes = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = change_outcomes.last_epoch() {
             custody.expire(last).await;
         }
-        // The same file lists the changes that were abandoned (*void*). Older releases expect those in files of their own. Write these
-        // files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries again.
+        // The same file lists the changes that were abandoned (*void*). Older releases look for that information in separate files. Write
+        // those files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries again.
         let _ = store::ends::note_void_for_older_releases(data, &change_outcomes);
         ChainFile::of(data).write_at_start(&chain)?;
         // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
@@ -293,11 +296,12 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
-            // The node waits for any change of the progress. So raising the counter `uses` tells it that more shares are usable.
+            // `uses` and `reports` only count these two kinds of event. Raising either counter wakes the node, which waits for any change
+            // of the progress.
             let notify_of_usable_shares = || sender.send_modify(|progress| progress.uses += 1);
             let notify_of_log_line = || sender.send_modify(|progress| progress.reports += 1);
             let has_any_share = keystores.decrypt(notify_of_usable_shares, notify_of_log_line);
-            // Setting `are_open` tells the node that decryption has finished.
+            // `are_open` is `None` during decryption. Afterwards, it says whether at least one share was decrypted.
             sender.send_modify(|progress| progress.are_open = Some(has_any_share));
         };
         std::thread::Builder::new()
@@ -325,9 +329,10 @@ impl Keeper {
         Ok(chain)
     }
 
-    /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON. A parcel lets an older backup recover these shares.
+    /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON.
     ///
-    /// `recipients` are the public recovery keys to encrypt to. Each backup of this node contains the secret of one such key.
+    /// `recipients` are the public recovery keys to encrypt to. Each backup of this node contains the secret of one such key. So a node
+    /// that is restored from an older backup can decrypt the parcel, and gets the current shares.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
@@ -339,14 +344,13 @@ impl Keeper {
         Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
     }
 
-    /// Checks that `recipients` are recovery keys of this node's own backups. Otherwise an intruder could name its own key, and get the
-    /// key shares.
+    /// Checks that a parcel, which is an encrypted copy of the key shares, may be encrypted to `recipients`. Each recipient must be the
+    /// recovery key of one of this node's backups. Without this check, an intruder could name its own key, and get the shares.
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // Backups of the current lock already contain the shares, so their keys are normally not allowed. They are allowed if an existing
-        // parcel has to be overwritten because the operator has discarded all other backups. Such a parcel may be stored only at a peer,
-        // where the keeper cannot look. So assume that a parcel exists.
+        // `keys.recipients` selects the backups that a parcel is made for. The selection is wider if an old parcel exists and has to be
+        // replaced. The keeper cannot rule that out, because the old parcel may be stored only at a peer. So assume that one exists.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -360,8 +364,8 @@ impl Keeper {
 
     /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
     ///
-    /// Before the node asks for the deletion, it also waits until its peers report a backup. The keeper cannot verify those reports, so it
-    /// relies only on the two conditions above.
+    /// The node sends this request only after its peers have reported a backup too. This process, the keeper, cannot verify those reports,
+    /// so it checks only the two conditions above.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -373,7 +377,6 @@ impl Keeper {
         };
         let may_delete = backups::has_shares(data, lock_hash) && former_shares.iter().all(is_old);
         if !may_delete {
-            // The message names the two conditions, which must both hold before a deletion.
             return Err(refused(
                 "former key shares stay until they are old, and the present ones are in a backup",
             ));
@@ -413,10 +416,12 @@ pub(crate) fn read_files(
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
+    // A trial in a Charon node's directory takes neither branch. It must not write, and so cannot make `require` pass.
     if !begins_after_charon(config)? {
         ledger_setup::require(&config.data)?;
     } else if !is_trial {
-        // The ledger does not exist yet, so `require` passes only after the declaration. A trial may not write, and so skips both steps.
+        // The node takes over from Charon, and has no ledger yet. Declare on disk that a new ledger may be created, or else `require` would
+        // fail.
         ledger_setup::declare_after_charon(&config.data)?;
         ledger_setup::require(&config.data)?;
     }

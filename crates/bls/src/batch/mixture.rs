@@ -47,9 +47,11 @@ impl Factor {
 
 /// Returns Σ factorᵢ·signatureᵢ, or `None` if a signature is outside the subgroup. The signatures must be on the curve.
 ///
-/// Each random factor has 18 digits in base 13. So each digit position gives an independent random sum of the signatures, and each sum gets
-/// a subgroup check. A signature outside the subgroup passes one check with a probability of at most 1/13. It therefore almost never passes
-/// all 18 checks.
+/// Each random factor has 18 digits in base 13. For each digit position, the signatures are summed with their digits as weights. That gives
+/// 18 independent random sums, and each sum gets a subgroup check.
+///
+/// The smallest prime in the cofactor is 13. So a signature outside the subgroup passes one check with a probability of at most 1/13, and
+/// almost never passes all 18.
 pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<blst_p2> {
     let mut total = blst_p2::default();
     for place in (0..PLACES).rev() {

@@ -163,6 +163,7 @@ impl<'a> Verifier<'a> {
         }
         let middle = entries.len() / 2;
         let (left, right) = verdicts.split_at_mut(middle);
+        // If the batch check of a half fails, `judge_jointly` calls `find_invalid` on that half.
         self.judge_jointly(&entries[..middle], left);
         if left.iter().all(|verdict| verdict.holds) {
             // The left half is valid, so the right half must have an invalid entry. Skip the batch check of the right half.

@@ -35,27 +35,27 @@ impl Combination<'_> {
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 
-        // A settled task has enough good signatures to interpolate any other share's signature. A suspect is invalid if it differs from the
-        // interpolated signature. This comparison is cheaper than a pairing check.
-        let mut without_signature = Vec::new();
+        // A task is *settled* once it has a combined signature. Its good signatures then suffice to interpolate any other share's
+        // signature. A suspect is invalid if it differs from the interpolated signature. This comparison is cheaper than a pairing check.
+        let mut unsettled = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];
             if task.is_settled() {
                 task.judge_suspects(usize::from(self.threshold));
             } else {
-                without_signature.push(*index);
+                unsettled.push(*index);
             }
         }
 
         // In the other tasks, only a pairing check can tell which suspects are invalid.
-        self.verify_suspects(&without_signature);
+        self.verify_suspects(&unsettled);
     }
 
     /// Verifies the tasks' partial signatures with one batch check per share. If a batch fails and has more than one signature, all its
     /// signatures become suspects.
     fn verify_share_by_share(&mut self, tasks: &[usize]) {
         for group in self.group_by_share(tasks).into_values() {
-            let (locations, entries) = self.reject_outside_subgroup(&group);
+            let (locations, entries) = self.reject_unusable(&group);
             let status = if self.verifier.all_hold(&entries) {
                 PartialStatus::Good
             } else if entries.len() == 1 {
@@ -72,8 +72,8 @@ impl Combination<'_> {
 
     /// Groups the tasks' untested partial signatures by share.
     ///
-    /// One share may have several signatures in the same task, but a group takes at most one signature per task. So a share can have
-    /// several groups, which the map's key numbers: 0 for the share's first signature in each task, 1 for its second, and so on.
+    /// A group takes at most one signature from each task, but a share may have several signatures in one task. So the map's key is the
+    /// share and a group number. Group 0 has the share's first signature of each task, group 1 has the second, and so on.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {
@@ -90,22 +90,23 @@ impl Combination<'_> {
         groups
     }
 
-    /// Marks each partial signature as bad if it is outside the subgroup or has no share key. Returns the locations and the verifier
-    /// entries of the other signatures.
-    fn reject_outside_subgroup(&mut self, locations: &[Location]) -> (Vec<Location>, Vec<Entry>) {
-        let mut in_subgroup = Vec::with_capacity(locations.len());
+    /// Marks a partial signature as bad if it is outside the subgroup, or if its share has no public key.
+    ///
+    /// Returns the remaining signatures in two parallel lists: their locations, and their entries for the verifier.
+    fn reject_unusable(&mut self, locations: &[Location]) -> (Vec<Location>, Vec<Entry>) {
+        let mut usable_locations = Vec::with_capacity(locations.len());
         let mut entries = Vec::with_capacity(locations.len());
         for (task_index, partial_index) in locations {
             let task = &mut self.tasks[*task_index];
             match task.entry(*partial_index).filter(|entry| entry.signature.subgroup_check()) {
                 Some(entry) => {
-                    in_subgroup.push((*task_index, *partial_index));
+                    usable_locations.push((*task_index, *partial_index));
                     entries.push(entry);
                 }
                 None => task.statuses[*partial_index] = PartialStatus::Bad,
             }
         }
-        (in_subgroup, entries)
+        (usable_locations, entries)
     }
 
     /// Returns the tasks that have fewer good partial signatures than the threshold.

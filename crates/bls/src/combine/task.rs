@@ -104,13 +104,13 @@ impl<'a> Task<'a> {
         Outcome { signature, culprits: self.shares_with(PartialStatus::Bad), checks: self.checks }
     }
 
-    /// Returns the shares that have a partial signature with an accepted status, sorted and without duplicates.
-    fn shares_where(&self, accepts: impl Fn(PartialStatus) -> bool) -> Vec<ShareIndex> {
+    /// Returns the shares that have a partial signature whose status satisfies `predicate`. The result is sorted and has no duplicates.
+    fn shares_where(&self, predicate: impl Fn(PartialStatus) -> bool) -> Vec<ShareIndex> {
         let mut shares: Vec<ShareIndex> = self
             .partials
             .iter()
             .zip(&self.statuses)
-            .filter(|(_, status)| accepts(**status))
+            .filter(|(_, status)| predicate(**status))
             .map(|(partial, _)| partial.share())
             .collect();
         shares.sort_unstable();

@@ -82,9 +82,11 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The difference of the x-coordinates will be inverted, so it must not be zero. Two points of the subgroup have the same x
-                // only if they are equal or opposite, because the identity alone has x = 0. Here that happens only if the sum and the term
-                // are both the identity. In that case, a dummy point stands in for the sum.
+                // The difference of the x-coordinates will be inverted, so it must not be zero. The identity is stored as (0, 0), and no
+                // other point of the subgroup has x = 0. So the difference is zero only for equal or opposite points.
+                //
+                // At these places, the sum and the term are equal or opposite only if both are the identity. A dummy point then stands in
+                // for the sum.
                 let are_both_identities = lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);

@@ -192,7 +192,8 @@ impl Curve for G2 {
 /// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. In a cluster of four, 3 is the only
 /// denominator that interpolation has to divide by.
 ///
-/// Let z be the curve constant [`Z`]. The endomorphism ψ cheaply multiplies a point by −z.
+/// The curve's parameter is negative, and z is its absolute value, [`Z`]. So the endomorphism ψ multiplies a point by −z, and does so
+/// cheaply.
 ///
 /// 1. ψ² multiplies by z², and ψ³ by −z³. So ψ² + ψ³ multiplies by z² − z³.
 /// 2. The group order is r = z⁴ − z² + 1. So (z + 1)·(z² − z³) = 1 − r, which is 1 modulo r.

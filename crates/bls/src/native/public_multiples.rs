@@ -53,8 +53,8 @@ pub(crate) struct TwoTermSum {
 }
 
 impl TwoTermSum {
-    /// Computes a·P + b·G for each sum, where P is the sum's point and G is the generator. The identity is returned as the default affine
-    /// point.
+    /// Computes `factor`·P + `generator_factor`·G for each sum. P is the sum's point, and G is the generator. The identity is returned as
+    /// the default affine point.
     pub(crate) fn evaluate_all(sums: &[TwoTermSum]) -> Vec<blst_p1_affine> {
         const WIDTH: usize = 5;
         /// G gets a wider window than P. A wider window needs fewer additions but a larger table, and the table of G is built only once.
@@ -65,8 +65,8 @@ impl TwoTermSum {
         let mut values = Vec::with_capacity(sums.len());
         for chunk in sums.chunks(SUMS_PER_CHUNK) {
             let points: Vec<_> = chunk.iter().map(|sum| sum.point).collect();
-            // Each factor is split as low + high·z², where z is the curve constant. So a point P needs two tables: the multiples of P for
-            // `low`, and the multiples of z²·P for `high`. `with_z_squared` takes the first kind, and returns both kinds.
+            // Each factor is split as low + high·z², where z is the curve constant. So each point P needs two tables. The low table has the
+            // multiples of P, and the high table has the multiples of z²·P.
             let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
             let tables = low_tables.chunks_exact(TABLE_LENGTH).zip(high_tables.chunks_exact(TABLE_LENGTH));
             let [generator_low_table, generator_high_table] = &*GENERATOR;

@@ -57,8 +57,8 @@ const FILTER_OPTIONS: [c_int; 4] = [26, 50, 51, 52];
 /// A condition on a system call's argument: the argument's position, a comparison, and the value to compare with.
 type Condition = (u8, SeccompCmpOp, c_int);
 
-/// Returns the system calls that are allowed only with certain arguments. A call is allowed if it meets all conditions of one row. Any
-/// other call goes to the signal handler.
+/// Returns the system calls that are allowed only with certain arguments. A call is allowed if it meets all conditions of one row. If the
+/// call matches no row, the filter traps it, and this crate's `SIGSYS` handler takes over.
 ///
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
@@ -74,8 +74,8 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         // Allow `connect` with an address of at most the size of an IP address. The filter can see only the address's length, and not its
         // content. A library passes a longer address for a Unix socket, so that call goes to the handler, and the broker connects instead.
         //
-        // An intruder could pass a short Unix address, but has no socket to use it with. This process can get only Unix sockets that are
-        // already connected: from `socketpair`, or from the broker.
+        // An intruder gains nothing by passing a short Unix address, because this process cannot get an unconnected Unix socket. Those from
+        // `socketpair` and from the broker are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level,
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),

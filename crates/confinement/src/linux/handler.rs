@@ -263,8 +263,10 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
-/// Connects to an IP address whose buffer is longer than necessary, such as a `sockaddr_storage`. The filter would trap the full length
-/// again, so the unused end is cut off. Leaves `errno` unchanged.
+/// Repeats a trapped `connect` to an IP address. Leaves `errno` unchanged.
+///
+/// The seccomp filter traps every `connect` with a long address. But a caller may pass an IP address in an oversized buffer, such as a
+/// `sockaddr_storage`. This function cuts off the unused end, so that the filter lets the call pass.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.

@@ -30,8 +30,8 @@ fn sigcont_only() -> libc::sigset_t {
     }
 }
 
-/// Blocks the pulse, which is the parent's regular `SIGCONT`. A pulse then stays pending until the watchdog thread takes it. New threads
-/// inherit the signal mask.
+/// Blocks the *pulse*, a `SIGCONT` that the parent process sends periodically. A blocked pulse stays pending until the watchdog thread
+/// takes it. New threads inherit the signal mask.
 pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &sigcont_only(), null_mut()) } {

@@ -214,8 +214,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     }
     sync(directory)?;
 
-    // Delete `.converted`. A crash during a deletion file by file would leave an incomplete set of keystores in use. So first make
-    // `.converted` the scratch directory, with one atomic rename.
+    // Delete `.converted`. Phalanx loads the keystores from that directory as long as it exists, so a crash must not leave it half deleted.
+    // Therefore rename it to the scratch directory first, which is atomic.
     fs::remove_dir(&scratch).map_err(failed)?;
     rename(&converted, &scratch)?;
     sync(directory)?;

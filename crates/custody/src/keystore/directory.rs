@@ -76,7 +76,8 @@ impl KeystoreDirectory {
         self.keystores.iter().map(|found| (found.path.as_path(), found.keystore.public_key()))
     }
 
-    /// Returns each keystore with its own password, if it has such a password. An unreadable password file yields an error.
+    /// Returns every keystore, together with its individual password. The password is `None` if the keystore relies on the shared
+    /// passphrase. An unreadable password file yields an error.
     pub fn with_passwords(&self) -> impl Iterator<Item = Result<(&Keystore, Option<Passphrase>), Error>> {
         self.keystores.iter().map(|found| {
             let password = found.password.as_ref().map(OwnPassword::read).transpose()?;

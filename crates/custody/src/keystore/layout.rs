@@ -51,7 +51,8 @@ pub(super) struct FoundKeystore {
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
-    // While a conversion replaces the keystores, only the subdirectory `CONVERTED` has a complete set.
+    // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. Only that subdirectory is then sure to have a
+    // complete set.
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
     // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not
@@ -78,7 +79,8 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
                 let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
-                // A disabled key may sign elsewhere. To use it anyway, the operator copies it to a `keystore-*.json` file.
+                // If Lighthouse's definitions disable a key, another client might be signing with it. To use the key anyway, the operator
+                // copies it to a `keystore-*.json` file.
                 if uses_client_layout && is_disabled {
                     broken.push(Error::Disabled { path });
                     continue;

@@ -54,8 +54,7 @@ fn find(path: &Path) -> Result<PathBuf, Error> {
     path.canonicalize().map_err(|error| Error::io(path, "look for", error))
 }
 
-/// Checks an in-memory copy of the ledger, and returns its contents. The copy's store must not be returned, because its commits would never
-/// reach the disk.
+/// Checks an in-memory copy of the ledger, and returns its contents.
 pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
     let path = &find(path)?;
     let (database, has_log) = access::copy(path)?;
@@ -67,6 +66,7 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
         Ok(connection)
     };
     let connection = in_memory().map_err(|error| ledger_error(path, error))?;
+    // A commit to this `store` would never reach the disk, so the store must stay inside this function.
     let (store, contents) = read(path, connection, has_log, None)?;
     if let Some(owner) = owner {
         // This call fails if the ledger belongs to another owner.
@@ -227,8 +227,8 @@ impl SqliteStore {
         if !self.validators.is_empty() && has_no_common_validator {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // A handover is the ledger's promise to sign nothing after a last epoch. Such a ledger cannot move to another cluster lock.
-        // Dropping the promise would let the old shares sign again, and keeping the promise would stop the new shares.
+        // `self.handover` is set if the ledger has promised to sign nothing after a last epoch. A ledger with that promise cannot move to
+        // another cluster lock. Dropping the promise would let the old shares sign again, and keeping it would stop the new shares.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // A file that is marked as in use must have a write-ahead log. Otherwise the next start assumes that records were lost. The
-        // checkpoint below empties the log, and a crash may follow. So clear the mark first.
+        // If a start finds the mark "in use" but no write-ahead log, it assumes that records were lost. The checkpoint below empties the
+        // log, and a crash may follow. So clear the mark first, and set it again only after `record_owner` has written to the log.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
@@ -292,7 +292,8 @@ impl SqliteStore {
         })
     }
 
-    /// Stores whom the ledger belongs to, its *owner*: the cluster lock's hash, and those of the lock's validators that the ledger lacks.
+    /// Records which cluster the ledger belongs to. Stores the cluster lock's hash, and adds each validator that the ledger does not know
+    /// yet.
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
         let root = self.genesis_validators_root;
         let old_lock_hash = self.lock_hash;

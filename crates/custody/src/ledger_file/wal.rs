@@ -30,10 +30,10 @@ pub(super) fn examine(log: &[u8]) -> Wal {
     }
     let Some(header) = Header::read(log) else { return Wal::HeaderDamaged };
     let Frames { frames, valid_count, committed_count } = header.frames(log);
+    // The *tail* is everything after the last intact commit. If the tail is a single transaction, a crash explains any damage in it.
     let tail = &frames[committed_count..];
-    // The tail may begin with valid frames. Its first invalid frame, if it has one, is at this index.
-    let valid_in_tail = valid_count - committed_count;
-    if is_one_transaction(&header, tail, valid_in_tail) { Wal::Sound } else { Wal::Damaged }
+    let first_damaged_in_tail = valid_count - committed_count;
+    if is_one_transaction(&header, tail, first_damaged_in_tail) { Wal::Sound } else { Wal::Damaged }
 }
 
 /// Applies the log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be [`Wal::Empty`].

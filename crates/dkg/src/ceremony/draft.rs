@@ -72,7 +72,8 @@ impl LockDraft {
 
     /// Returns one `SignedObject::Deposits` for each deposit amount. Each object holds the index of its amount.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
-        // Every new validator has one deposit for each amount, so the first validator tells the number of amounts.
+        // `messages` has one entry per validator. Every new validator has one deposit for each amount, so count the first validator's
+        // deposits.
         let amount_count = self.messages.first().map_or(0, |first| first.deposits.len() as u8);
         (0..amount_count).map(SignedObject::Deposits)
     }

@@ -54,9 +54,9 @@ const RESHARING: &[Stage] = &[
 ];
 
 impl Stage {
-    /// Returns the number that stands for this stage in messages. The first stage has number 0.
+    /// Returns this stage's position, from 0, in a ceremony that makes new keys. Messages refer to a stage by its position.
     ///
-    /// This numbering holds only for a ceremony that makes new keys. For any other ceremony, use [`Plan::step`].
+    /// Other ceremonies have different stages, so use [`Plan::step`] for them.
     pub fn step(self) -> u64 {
         self as u64
     }
@@ -68,7 +68,7 @@ impl Plan {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         match position {
             Some(index) => index as u64,
-            // This ceremony skips the stage. Fall back to `Stage::step`, the stage's number in a ceremony for new keys.
+            // The stage is not part of this ceremony, and so has no position in it. Fall back to its position in a ceremony for new keys.
             None => stage.step(),
         }
     }

@@ -226,7 +226,8 @@ impl Instance {
             let deal = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").content;
             for member in accusers {
                 let Some(share_bytes) = revealed.get(&member_number(plan, *member)) else {
-                    // Blame neither operator, because the member may not have sent its complaint to the dealer.
+                    // The dealer has not answered this member's complaint. Blame neither of them, because the member may have sent the
+                    // complaint to us but not to the dealer.
                     return Err(Failure {
                         culprits: Vec::new(),
                         cause: Cause::UnansweredComplaint(*dealer, *member),

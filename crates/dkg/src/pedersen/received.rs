@@ -176,9 +176,10 @@ fn own_share(
     deals: &Deals,
     commitment: &Commitment,
 ) -> Option<SecretKey> {
-    let own = plan.share_of(plan.me())?;
+    let share_index = plan.share_of(plan.me())?;
     let deal = deals.deals.iter().find(|deal| deal.member == member_number(plan, plan.me()))?;
-    ecies::decrypt(&deal.sealed, &ceremony_keys.own).filter(|share| commitment.confirms(own, share))
+    let decryption_key = &ceremony_keys.own;
+    ecies::decrypt(&deal.sealed, decryption_key).filter(|share| commitment.confirms(share_index, share))
 }
 
 /// Returns the dealers that the member accuses. The member accuses a dealer by complaining about it, or by leaving out its approval.

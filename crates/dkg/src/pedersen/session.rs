@@ -7,7 +7,9 @@ use qbft::PeerIndex;
 
 use crate::Digest;
 
-/// Returns the SSZ hash of the validator's number and all operators' ephemeral keys. `keys` must be sorted by operator.
+/// Returns the session ID, which ties a message to one validator's key generation in this ceremony.
+///
+/// The ID is the SSZ hash of the validator's number and all operators' ephemeral keys. `keys` must be sorted by operator.
 pub(super) fn session<'a>(
     validator: u32,
     keys: impl ExactSizeIterator<Item = (PeerIndex, &'a PublicKey)>,

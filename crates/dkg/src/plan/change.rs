@@ -290,8 +290,8 @@ impl Outcome {
     }
 }
 
-/// Returns the threshold after operators are added. A threshold below the new quorum is raised to the quorum. That fails with Charon nodes,
-/// which cannot raise the threshold.
+/// Returns the threshold after operators are added. If the old threshold is below the safe minimum for the larger cluster, it is raised to
+/// that minimum. Charon nodes cannot raise the threshold, so with Charon that case is an error.
 fn threshold_after_adding(
     operators: usize,
     threshold: u8,
@@ -307,7 +307,8 @@ fn threshold_after_adding(
     }
 }
 
-/// Returns the threshold after operators are removed. A requested threshold must be at least the quorum, and below the number of operators.
+/// Returns the threshold after operators are removed. The default is the safe minimum for the `remaining` operators. A `requested`
+/// threshold must be at least that minimum, and below the number of remaining operators.
 fn threshold_after_removing(remaining: usize, requested: Option<u8>) -> Result<u8, ChangeError> {
     let minimum = minimum_threshold(remaining);
     let Some(threshold) = requested else { return Ok(minimum as u8) };
@@ -340,6 +341,8 @@ fn finalize_definition(mut definition: Definition) -> Result<Definition, ChangeE
         *operator = OperatorEntry { enr: std::mem::take(&mut operator.enr), ..OperatorEntry::default() };
     }
     let definition = definition.with_hashes()?;
+    // Both calls repeat the checks of a starting node. The first fails if the threshold is unsafe. The second fails if the definition
+    // still requires a wallet's signature.
     definition.signing_threshold()?;
     definition.check_signatures()?;
     Ok(definition)

@@ -45,20 +45,22 @@ pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_flag(&config.p2p_peers, operators)
 }
 
-/// Writes the file of addresses for the next lock, if that lock has different operators.
+/// Writes the file of peer addresses for the next lock. No file is needed if the operators stay the same.
 pub(super) fn prepare(
     config: &Config,
     lock: &Lock,
     plan: &Plan,
     newcomers: &[PeerAddress],
 ) -> Result<(), store::Error> {
-    let mut known = ByNode::new();
+    let mut newcomer_addresses = ByNode::new();
     for newcomer in newcomers {
         if let Some(operator) = plan.operator(PeerIndex(newcomer.peer)) {
-            known.entry(node_key(operator)).or_default().push(newcomer.address.clone());
+            newcomer_addresses.entry(node_key(operator)).or_default().push(newcomer.address.clone());
         }
     }
-    let json = next_file(config, lock, &plan.new_definition().nodes().unwrap_or_default(), known);
+    let json =
+        next_file(config, lock, &plan.new_definition().nodes().unwrap_or_default(), newcomer_addresses);
+    // `next_file` returns `None` if the operators stay the same.
     let Some(json) = json else { return Ok(()) };
     directory::replace_file(&next_path(config), &json, 0o644)
 }
@@ -136,24 +138,27 @@ impl AddressFile {
 
     /// Returns the address file as it must be after the operators change from `before` to `after`. `flag` is the value of `--p2p-peers`.
     ///
-    /// Each entry of the flag names an operator by its position. The entry becomes outdated if that position goes to another operator. The
-    /// new file stores the addresses that the flag does not provide, for all operators that stay.
+    /// An entry of the flag names an operator by its position. If that position goes to another operator, the entry is *outdated*, and must
+    /// no longer be used. The new file has two parts:
+    ///
+    /// - the outdated entries of the flag;
+    /// - the addresses of the operators that stay, except those that a valid entry of the flag provides.
     fn after_change(&self, flag: &[PeerAddress], before: &[Operator], after: &[Operator]) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);
-        // `outdated` lists entries of the flag as text. `flag_entry` converts an entry to that text.
+        // The file stores each outdated entry in the text form of `flag_entry`.
         let mut outdated = self.outdated.clone();
         outdated.extend(flag.iter().filter(|entry| has_moved(entry)).map(flag_entry));
         let mut addresses = ByNode::new();
-        for dialled in self.merge_with_flag(flag, before) {
-            let is_still_in_flag = flag.contains(&dialled) && !outdated.contains(&flag_entry(&dialled));
-            if is_still_in_flag {
+        for known in self.merge_with_flag(flag, before) {
+            let is_valid_flag_entry = flag.contains(&known) && !outdated.contains(&flag_entry(&known));
+            if is_valid_flag_entry {
                 continue;
             }
-            let Some(node) = node_at(before, dialled.peer) else { continue };
+            let Some(node) = node_at(before, known.peer) else { continue };
             let stays_in_cluster = after.iter().any(|operator| node_key(operator) == node);
             if stays_in_cluster {
-                addresses.entry(node).or_default().push(dialled.address);
+                addresses.entry(node).or_default().push(known.address);
             }
         }
         AddressFile { addresses, outdated }

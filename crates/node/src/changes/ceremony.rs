@@ -107,12 +107,13 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // If this node has missed the end of the ceremony, its operator can get the new lock from a peer and copy it to this path.
+        // If this node has missed the end of the ceremony, its operator can supply the new lock by hand, as the file `finished_lock()`.
         let has_supplied_lock = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
             return self.poll_task(has_supplied_lock);
         }
-        // If this node has lost the ceremony's suggestion, the ceremony waits until a peer sends the suggestion again.
+        // This node may have lost the ceremony's suggestion. Unless the ceremony is already over, wait until a peer sends the suggestion
+        // again.
         let Some(entry) = entry else {
             return if self.is_over_without_lock() { Some(Ended::Failed) } else { None };
         };
@@ -145,7 +146,11 @@ impl Ceremony {
         None
     }
 
-    /// Checks on the ceremony's running task. Returns `Some` if the ceremony has ended without a new lock for this node.
+    /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
+    /// ceremony goes on, and also once the node has the new lock.
+    ///
+    /// `has_supplied_lock` means that the operator has copied the new lock from a peer by hand. The task reads that file only at its start,
+    /// so it is restarted when the file appears.
     fn poll_task(&mut self, has_supplied_lock: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_supplied_lock_new = has_supplied_lock && !running.has_supplied_lock;
@@ -206,8 +211,7 @@ impl Ceremony {
 
 /// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
 ///
-/// The first remedy is to copy the lock from another operator. If nobody has the lock, every operator stops its node and runs `phalanx
-/// slashing resume --no-new-shares`. The nodes may start again only after all operators have run that command.
+/// If nobody has the lock, all operators must run `phalanx slashing resume --no-new-shares` before any node starts again.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -216,7 +220,10 @@ fn missing_lock_advice(context: &Context) -> String {
     )
 }
 
-/// Runs this node's part of the ceremony, which `call_off` cancels. A successful ceremony has two possible results:
+/// Runs this node's part of the ceremony, and writes its progress to `status_text`. Cancelling `call_off` makes the node give the ceremony
+/// up, unless the node has already signed the new lock.
+///
+/// A successful ceremony has two possible results:
 ///
 /// - `None`: this node has got the new lock.
 /// - [`Ended::Left`]: this node's operator has left the cluster, and so gets no lock.
@@ -225,7 +232,7 @@ async fn take_part(
     id: Id,
     content: Content,
     call_off: CancellationToken,
-    text: Arc<Mutex<Option<String>>>,
+    status_text: Arc<Mutex<Option<String>>>,
 ) -> Result<Option<Ended>, setup::Error> {
     let task_context = Arc::clone(&context);
     let joined = tokio::task::spawn_blocking(move || ceremony_options(&task_context, &content)).await;
@@ -235,8 +242,8 @@ async fn take_part(
     };
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
-    let mut report = |progress| show_progress(id, &progress, &text);
-    // The ceremony also takes a token that interrupts it. That is not needed here, because the caller can abort this task.
+    let mut report = |progress| show_progress(id, &progress, &status_text);
+    // This second token would only interrupt the ceremony, without giving it up. The caller does that by aborting this task instead.
     let never_cancelled = CancellationToken::new();
     let outcome = ceremony::in_subprotocol(options, subprotocol, &mut report, never_cancelled).await?;
     let has_new_lock = outcome.is_some();
@@ -253,8 +260,10 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Calls the ceremony off shortly before the old key shares expire. A node that has signed the new lock cannot give up, because a peer may
-/// already have the complete lock. If the ceremony does not end, this function logs an error once per epoch, and the operator has to act.
+/// Cancels `call_off` shortly before the old key shares expire, which asks the ceremony to give up.
+///
+/// The ceremony ignores that request if this node has signed the new lock, because a peer may already have the complete lock. This function
+/// then logs an error once per epoch, and the operator has to act.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -304,7 +313,7 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
         Progress::GaveUp { peer, why, is_finished: false } => {
             tracing::warn!(topic = "change", %id, %peer, why, "an operator has given up after this node signed the new lock");
         }
-        // A running node logs no other event. For example, it is normal here that the peers begin a moment apart.
+        // The other events are not logged for a ceremony inside a running node.
         _ => {}
     }
 }
@@ -317,7 +326,7 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // A newcomer runs no doppelganger check, and signs at once. The other nodes would conclude from its signatures that the cluster has
     // passed the check, and would end their own checks early.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
-    // `wait` is set while this node's doppelganger check is unfinished. In the error text, "its" means this node's.
+    // `NodeState::wait` marks an unfinished doppelganger check.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
     if adds_operators && is_doppelganger_check_running {
         return Err(ceremony_error(
@@ -341,7 +350,8 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // A ceremony that has begun is not checked again. It must be able to resume, even if only to be called off.
+    // A ceremony that has begun must always be able to resume, because only a running ceremony can be called off. So check only a new
+    // ceremony.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
@@ -351,6 +361,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         return Err(ceremony_error(&"the change needs none"));
     };
     let own_share = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
+    // These are the present keystores, which the change will replace.
     let keystores = context.keystores(config.replaced_paths().keystores);
     let (shares, keystore_passphrase) =
         protection::open_shares(keystores, lock, own_share).map_err(|why| {

@@ -76,6 +76,8 @@ impl Context {
     }
 
     /// Returns the configuration of a host that talks to the cluster's peers in the subprotocol `name`.
+    ///
+    /// This host shares the node's existing connections, so it needs no addresses or relays of its own.
     pub(super) fn subprotocol_host(&self, name: &str) -> net::HostConfig {
         net::HostConfig {
             key: self.key.clone(),

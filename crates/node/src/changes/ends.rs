@@ -51,14 +51,14 @@ impl KnownEnds {
     /// Saves the evidence of finished changes from the `board`, which is the list of suggested changes. The board is deleted when the node
     /// restarts with the next lock, but the evidence must stay.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        // The evidence consists of the operators' reports that a change has finished, and of the suggestions that remove operators. Every
-        // removal makes new shares. So pass all suggestions with new shares, and let `add_evidence` pick the removals.
+        // The evidence has two parts: the operators' reports that a change has finished, and the suggestions that remove operators. The
+        // removals are among the suggestions that make new shares, and `add_evidence` picks them out.
         let possible_removals = board.suggestions_with_new_shares().cloned().collect();
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // This node's report on the board covers only the present lock. A peer may still run a former lock with the same key shares, and
-        // can verify only reports about its own lock. `proofs.report` signs a report for each such lock.
+        // A peer can verify only reports about the lock that it runs, and that may be a former lock with the same key shares. Our reports
+        // on the board are about the present lock. So sign each of them for those former locks too.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
@@ -73,7 +73,8 @@ impl KnownEnds {
         self.ends.send_if_modified(|proofs| {
             let has_changed = modify(proofs);
             if has_changed || self.needs_write.load(Ordering::SeqCst) {
-                // Without a change, this write only retries a failed one. A failed retry is not logged again.
+                // If nothing has changed, this write is the retry of a failed write. `write_to_disk` logs a failure only at the first
+                // attempt.
                 let is_first_attempt = has_changed;
                 self.write_to_disk(proofs, is_first_attempt);
             }

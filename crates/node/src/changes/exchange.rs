@@ -143,8 +143,8 @@ impl Exchange {
 
     /// Asks each connected peer whose pause is over for the statements that this node lacks.
     ///
-    /// The question lists this node's statements, so it also announces them: a peer that sees a new statement there asks for it in turn.
-    /// Whenever this node gets a new statement, it therefore shortens all pauses, to spread the news quickly.
+    /// The question lists this node's statements. A peer that sees a new statement in that list asks for it in turn. So when this node gets
+    /// a new statement, all pauses are shortened, and the statement spreads quickly.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);
@@ -163,7 +163,8 @@ impl Exchange {
             }
             let is_pause_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.pause);
             if is_pause_over && !peer.is_asking {
-                // This question will bring both nodes up to date. So the long pause applies afterwards, until something changes.
+                // This question will bring both nodes up to date. So the next question can wait for the long `QUIET_PAUSE`, unless
+                // something changes.
                 *peer = Peer { asked_at: Some(now), is_asking: true, pause: QUIET_PAUSE };
                 self.send_question(index, &question);
             }

@@ -60,8 +60,9 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next. Both the disk and the host
-        // call shares with a last epoch "promised".
+        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
+        //
+        // `promised` is the last epoch in which the ledger lets the shares sign, if there is such a limit.
         let do_shares_expire = snapshot.disk.promised.is_some() || findings.shares.last_epoch().is_some();
         context.host.set_promised(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
@@ -71,7 +72,8 @@ pub(super) async fn run(
             carry_out(action, &context, &mut jobs, &engine).await;
         }
         texts.show(findings, &snapshot, &jobs);
-        // A switch must happen at a precise moment between two slots. So disk reads and jobs run in the background, and never delay a step.
+        // The node must switch to a new cluster lock at a precise moment between two slots. So disk reads and jobs run in the background,
+        // and never delay a step.
         tokio::select! {
             fresh = &mut next_snapshot => {
                 // If the ledger could not be asked this time, keep the last epoch from the previous snapshot.

@@ -47,12 +47,12 @@ pub(super) struct RecoveryProtocol {
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs the recovery protocol until the task is aborted. Answers requests, asks the connected peers for proofs that a lock was replaced,
-/// and briefly connects to the nodes that are absent or removed.
+/// Runs the recovery protocol until the task is aborted. Answers requests, and asks the connected peers for proofs that a lock was
+/// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // The *carrier* lets this protocol use the node's existing connections. Those normally exclude a peer whose key shares differ from this
-    // node's. `with_meetings` includes such a peer, because one of the two nodes is outdated and needs this protocol.
+    // The *carrier* lets this protocol use the node's existing connections. The node normally shuts out a peer whose key shares do not
+    // match its own. But one of those two nodes is outdated, and needs this protocol. `with_meetings` lets such a peer through.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -94,8 +94,8 @@ impl RecoveryProtocol {
     /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a *visitor key*, which is
     /// derived from its node key. So it can connect even if its node key is no longer accepted.
     ///
-    /// Returns everyone who may use the subprotocol, and the node key for each index. For a visitor, that is its node key and not its
-    /// visitor key.
+    /// Returns everyone who may use the subprotocol, and a map from each index to a node key. The list names a visitor by its visitor key,
+    /// whereas the map has the visitor's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -191,17 +191,20 @@ impl RecoveryProtocol {
         self.parcels.send_parcels(asked, &response).await;
     }
 
-    /// Asks another node for proofs that this node's locks were replaced. The response lists the proofs that the other node wants in turn,
-    /// and this function sends them. Returns the response.
-    async fn exchange_proofs(&self, asked: Asked<'_>, node: &NodePublicKey) -> Option<News> {
+    /// Exchanges proofs that cluster locks were replaced. First asks the other node for the proofs that we lack. Its response also lists
+    /// the proofs that it lacks, and we send those that we have. Returns the response.
+    async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<News> {
         let locks_without_proof = self.context.ends.watch().borrow().questions();
-        let json = asked.ask(&Request::News(locks_without_proof)).await?;
+        let request_for_proofs = Request::News(locks_without_proof);
+        let json = peer.ask(&request_for_proofs).await?;
         let response: News = serde_json::from_slice(&json).ok()?;
         block_in_place(|| self.store_proofs(node, &response.evidence));
-        let requested_proofs = self.context.ends.watch().borrow().proofs_for(&response.unsettled);
+        let wanted_by_peer = &response.unsettled;
+        let requested_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_peer);
         if let Some(proofs) = requested_proofs {
-            // A failure is ignored, because the other node's next response asks for the proofs again.
-            asked.ask(&Request::Ends(proofs)).await;
+            // `Request::Ends` delivers the proofs. Ignore a failure: the other node then still lacks them, so the next exchange sends them
+            // again.
+            peer.ask(&Request::Ends(proofs)).await;
         }
         Some(response)
     }

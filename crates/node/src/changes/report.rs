@@ -100,6 +100,7 @@ fn drop_oldest_closed(views: &mut Vec<ChangeView>) {
     });
 }
 
+/// Logs a suggested change. `state` says in words how far the change has got, and comes from `Entry::state_text`.
 fn log(view: &ChangeView, state: &str) {
     let ChangeView { id, title, author, .. } = view;
     if view.waits_for_me {

@@ -121,7 +121,7 @@ async fn combine(
     results.into_iter().map(|result| result.signature).collect()
 }
 
-/// Passes new registrations to the task for fee recipients, which stores them and sends them to the peers. Waits until these registrations
+/// Hands new registrations to the fee recipient task. That task stores them, and sends them to the peers. Waits until these registrations
 /// or later ones are in effect.
 async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);

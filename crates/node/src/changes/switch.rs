@@ -21,14 +21,15 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 
 /// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// If the next lock fails verification, nothing changes. The node then runs with its present lock, which can still sign exits, and reports
-/// the problem. But a switch that has already begun cannot be undone, so then the error is returned.
+/// A next lock that fails verification is an error only if the switch has already begun, because a switch cannot be undone.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
+        // Start with the present lock. Its key shares can still sign exits, even if they have expired. The running node verifies the next
+        // lock again, and reports the problem.
         Err(_) => Ok(()),
     }
 }
@@ -51,10 +52,11 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Returns what a start would do first: refuse to run, switch to the next lock, or run.
+/// Decides what the node has to do first when it starts: refuse to run, switch to the next cluster lock, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let node_state = config.data.node_state();
-    // Loading the lock is slow, so it is skipped unless the operator has left some cluster.
+    // The node refuses to run if its operator has left the cluster of the present lock. Loading the lock is slow, so do that only if a
+    // departure from any cluster is on record.
     let mut has_left = false;
     if node_state.has_left_any() {
         let present_lock = cluster_files::load_lock(config.data.lock())?;
@@ -88,7 +90,8 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Returns `Some` only if no process has used the key shares of this lock yet.
+    /// Detects the first start with new key shares. A marker file exists until a process uses the shares of this lock. Returns `None` if
+    /// the shares are not marked as unused.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
@@ -114,7 +117,8 @@ impl FirstStart {
         (now, FirstUse::at(self.shares, now, spec))
     }
 
-    /// Waits for the moment at which the other nodes switch, or for the shutdown.
+    /// Waits until this node may begin to use its new key shares, or until the shutdown. The other nodes switch to their new shares at the
+    /// same moment.
     pub(crate) async fn wait(&self, spec: &Spec, shutdown: &CancellationToken) {
         let mut has_logged = false;
         while !shutdown.is_cancelled()
@@ -123,7 +127,8 @@ impl FirstStart {
             let left_ns = moment.0.saturating_sub(now.0);
             if left_ns > spec.slot_duration_ns() && !has_logged {
                 has_logged = true;
-                let time = utc_time(self.time(spec));
+                let first_slot_time = self.time(spec);
+                let time = utc_time(first_slot_time);
                 let epoch = self.shares.first_epoch;
                 tracing::info!(
                     topic = "change",
@@ -136,15 +141,15 @@ impl FirstStart {
         }
     }
 
-    /// Consumes the first start: durably deletes the file that marks the key shares as unused. No later start then counts as the first.
-    /// Call this after [`FirstStart::wait`].
+    /// Durably deletes the file that marks the key shares as unused, so that no later start counts as the first. Call this after
+    /// [`FirstStart::wait`].
     ///
     /// Returns the time from which the node may trust its ledger without a rollback check. `None` means that the check is needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // The clock was set back after `wait` had returned. The node then starts as usual, without trusting its ledger.
+            // The clock was set back after `wait` had returned. To be safe, require the rollback check.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

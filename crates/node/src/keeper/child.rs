@@ -63,7 +63,8 @@ pub(crate) async fn run(
     keeper: Link,
     stop: &CancellationToken,
 ) -> io::Result<String> {
-    // The child inherits its ends of these two sockets as its standard input and output, and the log's pipe as its standard error.
+    // The child sends its requests over the first socket. Over the second, it asks our *broker* thread to open files. The child inherits
+    // these sockets as its standard input and output, and the log's pipe as its standard error.
     let (requests, their_requests) = UnixStream::pair()?;
     let (broker, their_broker) = confinement::broker_pair()?;
     let (log, their_log) = io::pipe()?;
@@ -135,7 +136,8 @@ pub(crate) async fn run(
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
-    // Make sure that the child is dead. The next start may be unconfined, and an intruder in the child must not survive until then.
+    // Make sure that the child is dead. At the next start, the network code may run unconfined beside the key shares. An intruder in the
+    // child must be gone by then.
     child.kill().await?;
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;
@@ -160,7 +162,7 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
         }
         let is_new = logged_paths.insert(path.to_owned());
         if is_new {
-            // "So" means "in this way": the node may have a different right to the file than it asked for.
+            // The node has no right to this file, or not the right that it asked for.
             tracing::warn!(
                 topic = "keeper",
                 ?path,
@@ -215,10 +217,11 @@ impl Child {
     /// keystores, that the node must never read.
     ///
     /// # Errors
-    /// The process has a second thread, or the system refuses.
+    /// The process has a second thread, or the system fails to confine it.
     pub fn confine(self, config: &Config, secrets: &[PathBuf]) -> io::Result<UnixStream> {
         https::keep_system_certificates();
-        confinement::enter(self.broker, &files::readable(config, secrets))?;
+        let system_paths_without_secrets = files::readable(config, secrets);
+        confinement::enter(self.broker, &system_paths_without_secrets)?;
         confinement::start_pulse_watchdog()?;
         Ok(self.requests)
     }

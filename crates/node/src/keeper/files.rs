@@ -140,8 +140,8 @@ impl Files {
             return Some(Right::Directory);
         }
         if grandparent == Some(&self.changes) {
-            // A consent file proves the operator's approval, so the confined node must not be able to write one. Deleting cannot forge an
-            // approval, and the node deletes the consents of closed suggestions.
+            // A consent file proves the operator's approval, so the confined node must not write one. The node may delete one, which cannot
+            // forge an approval. It does so when a suggestion is closed.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
         // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
@@ -174,8 +174,8 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    // The test below compares paths with their links resolved, which works only for existing paths. If a protected path does not exist yet,
-    // use its nearest existing ancestor. A system path that contains the one also contains the other.
+    // The test below compares paths with their links resolved, which works only for existing paths. So if a protected path does not exist
+    // yet, use its nearest existing ancestor. Any existing directory that would contain the path also contains that ancestor.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
     let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();

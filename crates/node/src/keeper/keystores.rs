@@ -39,7 +39,7 @@ impl Keystores {
     /// # Errors
     /// - The directory cannot be read, or has no keystore of this node.
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    /// - All keystores need the passphrase, and it is missing or wrong. This is not checked if the directory has `keystore-*` files.
+    /// - The passphrase is missing or wrong, while no keystore has a password of its own. A directory with `keystore-*` files is exempt.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -67,8 +67,8 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
-        // If all keystores depend on the passphrase, fail early when it is wrong. The exception is a directory with `keystore-*` files at
-        // its top level, because earlier releases let the node start even if such files did not decrypt.
+        // If all keystores depend on the passphrase, fail early when it is wrong. Skip this test if the directory has `keystore-*` files at
+        // its top level. Earlier releases started with such files even when decryption failed.
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
@@ -91,7 +91,7 @@ impl Keystores {
     }
 
     /// Decrypts all keystores, to test whether the node could start. Returns the errors of the unusable keystores, but only if some
-    /// validator is left without a key share. An absent keystore causes a warning and no error.
+    /// validator is left without a key share. If a share is missing although no keystore has failed, logs a warning.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
@@ -109,8 +109,8 @@ impl Keystores {
                 "some validators have no keystore: {OTHERS_HAVE_TO_SIGN}"
             );
         }
-        let (_, without_own_password) = self.directory.own_passwords();
-        let is_passphrase_wrong = without_own_password > 0 && !self.directory.accepts_passphrase();
+        let (_, count_needing_passphrase) = self.directory.own_passwords();
+        let is_passphrase_wrong = count_needing_passphrase > 0 && !self.directory.accepts_passphrase();
         let mut reasons = Vec::new();
         if is_passphrase_wrong {
             reasons.push(PASSPHRASE_WRONG.to_owned());
@@ -164,7 +164,7 @@ impl Keystores {
             if reported_at.elapsed() >= BETWEEN_REPORTS {
                 *reported_at = Instant::now();
                 let ready = decrypted_count.load(Ordering::Relaxed);
-                // The keystores that are already decrypted can sign, while the others are still being decrypted.
+                // The node already signs with the shares that are decrypted so far.
                 tracing::info!(
                     topic = "sign",
                     ready,
@@ -182,7 +182,7 @@ impl Keystores {
         } else if ready == 0 {
             tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED);
         } else {
-            // Some validators have no usable key share on this node.
+            // The node can sign for some validators, but has no usable key share for the rest.
             tracing::warn!(
                 topic = "sign",
                 ready,

@@ -50,8 +50,9 @@ impl UnconfinedReason {
         UnconfinedReason::decide(config, confinement::obstacle)
     }
 
-    /// Returns the reason why the node has to run unconfined, or `None` if it runs confined. `obstacle` tests the system, and returns why
-    /// it cannot confine a process.
+    /// Returns the reason why the node has to run unconfined, or `None` if it runs confined.
+    ///
+    /// `obstacle` tests whether the system supports confinement, and returns an explanation if the system does not.
     fn decide(
         config: &Config,
         obstacle: impl FnOnce() -> io::Result<Option<String>>,
@@ -66,7 +67,7 @@ impl UnconfinedReason {
             }
             return Ok(Some(reason));
         }
-        // A ceremony or a recovery needs the key shares, so the node runs unconfined for that time.
+        // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let Some(why) = obstacle().map_err(Error::Confinement)? else {
             // The system has no obstacle, so only a temporary reason can prevent confinement.
@@ -89,8 +90,8 @@ impl UnconfinedReason {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
-        // The new keystores are sent to the keymanager over the network. An intruder in a confined node could pose as the keymanager and
-        // receive them. So confinement would not protect the key shares.
+        // With this setting, a change of the cluster sends the new keystores to a keymanager over the network. A confined node can still
+        // listen on ports, so an intruder in it could pose as the keymanager. Confinement would thus not protect the key shares.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
@@ -101,8 +102,9 @@ impl UnconfinedReason {
         None
     }
 
-    /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony. A ceremony counts from its approval, and
-    /// for as long as its output waits in the directory `names::NEXT`.
+    /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony.
+    ///
+    /// A ceremony becomes a reason when it is approved. It remains one as long as its output is in the directory `names::NEXT`.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(UnconfinedReason::Recovery);
@@ -125,7 +127,7 @@ impl fmt::Display for UnconfinedReason {
         match self {
             UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
             UnconfinedReason::System(why) => write!(f, ", because {why}"),
-            // The setting is used only at a change of the cluster, to pass the new keystores on.
+            // Only a change of the cluster needs `--switch-keymanager-address`, to pass the new keystores on.
             UnconfinedReason::KeyManager => f.write_str(
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),

@@ -14,8 +14,9 @@ pub(crate) fn open_shares(
     lock: &Lock,
     own: ShareIndex,
 ) -> Result<(NodeShares, Option<Passphrase>), custody::Error> {
-    // Try without the passphrase first, to learn whether the keystores need it. `for_change` fails if the shares are only remote.
+    // Try without the passphrase first, to learn whether the keystores need it.
     let passphrase = sources.passphrase.take();
+    // `for_change` returns the local keystores. It fails if only a remote signer has the shares.
     let first_attempt = sources.for_change()?.shares_of_node(lock, own);
     if first_attempt.is_ok() || passphrase.is_none() {
         return Ok((first_attempt?, None));

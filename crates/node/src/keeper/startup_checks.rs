@@ -25,8 +25,8 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that no process can have signed
-    /// with these new shares yet.
+    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that these new shares have
+    /// certainly never signed.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,
@@ -44,16 +44,17 @@ impl StartupChecks {
         );
         let is_flag_overruled = config.trusts_ledger && !precautions.trusts_ledger;
         if is_flag_overruled {
-            // The ledger may be incomplete in two cases: it was created when this node took over from Charon, or it comes from a backup.
+            // `--trust-ledger` is ignored if the ledger may be incomplete. That applies to a ledger from a backup, and to one that was
+            // created when this node took over from Charon.
             tracing::warn!(
                 topic = "witness",
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
             );
         }
-        let runs_check = set_up_doppelganger_check(config, spec, precautions)?;
+        let runs_doppelganger_check = set_up_doppelganger_check(config, spec, precautions)?;
         Ok(StartupChecks {
             trusts_ledger: precautions.trusts_ledger,
-            doppelganger_epochs: if runs_check { config.doppelganger_epochs } else { 0 },
+            doppelganger_epochs: if runs_doppelganger_check { config.doppelganger_epochs } else { 0 },
             is_restored: precautions.is_restored,
         })
     }
@@ -67,8 +68,8 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     let runs_check = match precautions.watch {
         // The operator has turned the check off.
         Watch::Skipped => {
-            // A restored node also uses the check's time to learn whether the cluster has replaced its key shares. Warn that the node may
-            // now sign with expired shares.
+            // During the check, a restored node also learns whether the cluster has replaced its key shares. Without the check, the node
+            // might sign with expired shares.
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
@@ -83,7 +84,8 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         Watch::Needless => false,
         // An earlier start began a check, and did not finish it.
         Watch::GoesOn => true,
-        // `begin_doppelganger_check` decides, from the files in the data directory, whether another client may have used these keys.
+        // At the first start, a check begins if another client may still use these keys. That applies to keys that were split, and to keys
+        // that have attested before.
         Watch::IfKeysWereSplit => {
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?
         }
@@ -91,7 +93,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     if runs_check && precautions.is_restored {
         tracing::info!(topic = "backup", "{}", telemetry::status::WAITS_AFTER_RESTORE);
     } else if runs_check {
-        // The message says that duties begin only after some epochs without a vote from another client.
+        // The node first watches the chain for some epochs. Its duties begin only if no other client votes with these keys in that time.
         tracing::warn!(
             topic = "ledger",
             epochs,

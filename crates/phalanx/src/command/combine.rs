@@ -162,7 +162,7 @@ fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -
              key signs anything: stop all nodes with the newer shares for good, import what `phalanx slashing export` gives at each of \
              them, and wait until the chain has finalized an epoch that began after the last of them stopped."
         ),
-        // No signing history was found. This sentence follows the line about the whole keys, which "they" refers to.
+        // No signing history of the keys was found.
         (None, _) => "Nothing is known here of what they have signed.".to_owned(),
         // The history does not say which Ethereum network it belongs to, because a node records that only at its first start.
         (Some(interchange), _) if interchange.metadata.genesis_validators_root.is_zero() => format!(

@@ -112,7 +112,11 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     terminal::say(&text)
 }
 
-/// Chooses the new passphrase. Reads it from `file` if that is given. Otherwise asks the operator, or reuses the `current` passphrase.
+/// Chooses the new passphrase. The first rule that applies decides:
+///
+/// - If `file` is given, read the passphrase from it.
+/// - Reuse the `current` passphrase if some keystores still have password files, or if there is no terminal to ask on.
+/// - Ask the operator.
 fn new_passphrase(
     file: Option<&Path>,
     current: Option<&Passphrase>,
@@ -122,8 +126,7 @@ fn new_passphrase(
         return passphrase::accept_new(Passphrase::read(path)?);
     }
     if let Some(current) = current {
-        // A keystore with a password file is not under the current passphrase yet. Extend that passphrase to such keystores. Also reuse it
-        // if there is no terminal to ask on.
+        // A keystore with a password file does not use the current passphrase yet. Reusing the passphrase gives all keystores the same one.
         let (with_password_file, _) = found.own_passwords();
         if with_password_file > 0 || !passphrase::can_ask() {
             return passphrase::accept_new(current.clone());

@@ -40,8 +40,8 @@ impl Keystores {
         found.retain(|key| shares.contains(key));
         // If the passphrase is missing or wrong, the keystores that need it cannot be tested. They are backed up as they are.
         result.are_locked = !found.accepts_passphrase();
-        let (_, without_password_file) = found.own_passwords();
-        result.needs_passphrase = without_password_file > 0;
+        let (_, count_without_password_file) = found.own_passwords();
+        result.needs_passphrase = count_without_password_file > 0;
         // Use only half of the processors, because the node may be running.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
         let decrypted_keys = found.opened_keys(threads);
@@ -58,6 +58,7 @@ impl Keystores {
                     continue;
                 }
             }
+            // `decrypted_key` is `None` if the keystore did not decrypt.
             match decrypted_key {
                 Some(key) if shares.contains(key) => {}
                 Some(_) => return unfit("holds no key share of this node. Move it out of the directory"),

@@ -49,7 +49,7 @@ impl Content {
         };
         let parcel = Parcel::sign(label, content, key);
         if parcel.to_json().len() > MAX_BYTES {
-            // "For one" means for one parcel.
+            // The shares of so many validators do not fit into one parcel.
             Err(Error::Parcel("the cluster has too many validators for one"))
         } else {
             Ok(parcel)
@@ -72,8 +72,7 @@ pub struct Recovering<'a> {
 }
 
 impl Recovering<'_> {
-    /// Checks the parcel's label, and decrypts the parcel. Does not check the shares against their cluster lock, as [`Recovering::open`]
-    /// does.
+    /// Checks the parcel's label, and decrypts the parcel. Use [`Recovering::open`] to also check the shares against their cluster lock.
     ///
     /// # Errors
     /// [`Error::Parcel`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
@@ -106,7 +105,7 @@ impl Recovering<'_> {
         // The parcel's label describes the lock that the parcel was made for. Describe `new_lock` in the same way, and compare.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
-            // The message helps to find the right lock: the parcel's file name ends with the first digits of that lock's hash.
+            // The operator can find the right lock from the parcel's file name. That name ends with the first digits of the lock's hash.
             return Err(Error::Parcel(
                 "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
             ));
@@ -131,11 +130,11 @@ impl Recovering<'_> {
 
     /// Returns what has to be imported into the slashing ledger before the node runs `new_lock`, the lock of the parcel's key shares.
     ///
-    /// For new key shares, the result forbids signing up to the old shares' last epoch. Otherwise the restored ledger stays in use, and the
-    /// result lists only the added validators.
+    /// If the parcel replaces the key shares and names the old shares' last epoch, the result allows signing only after that epoch. In any
+    /// other case, the result lists only the validators that `new_lock` adds.
     ///
-    /// The result lacks what the lost machine signed after the backup. The node asks its peers for those signatures before it signs
-    /// anything.
+    /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
+    /// signs anything.
     pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = parcel.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
@@ -178,7 +177,8 @@ impl Backup {
         let secret_file = self
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
-        // The *generation* identifies the backup's key shares, and says when they began. The parcel must be newer than that.
+        // The *generation* identifies the backup's key shares, and the epoch after which they took over from earlier shares. The file
+        // `SHARES_BEGIN` records that epoch. The parcel must be of a newer generation.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);

@@ -13,12 +13,13 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Makes the ledger refuse everything after the epoch `last`. Warns the operator if the node has learned of that epoch only from its peers.
-/// The node keeps running, because its shares can still sign exits.
+/// Makes the ledger refuse everything after the epoch `last`. The node keeps running, because its shares can still sign exits.
+///
+/// Warns the operator if the ledger had no such limit, and the peers have sent a proof of it.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // The epoch may instead come from a newer lock that a restored node has fetched from its peers. That case needs no warning.
+    // `last` comes either from the peers' proof, or from a newer lock that a restored node has fetched. The second case needs no warning.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(

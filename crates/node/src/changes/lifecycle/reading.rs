@@ -44,7 +44,8 @@ impl Reading {
         reading
     }
 
-    /// If the ledger could not be asked for the last epoch of the key shares, takes that epoch from the `earlier` reading.
+    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` reading. That field is the last epoch in which the
+    /// ledger lets the key shares sign.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Reading) -> Reading {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
@@ -52,12 +53,13 @@ impl Reading {
         self
     }
 
-    /// Reads the data directory. The two fields that come from the ledger are left empty, for [`Reading::after`] to fill in.
+    /// Reads the data directory. `disk.promised` and `has_ledger_query_failed` depend on the ledger, so [`Reading::after`] fills them in.
     fn of_directory(protocol: &RecoveryProtocol) -> Reading {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;
         let lock_rotation = protocol.context.lock_rotation();
-        // The parcels are listed before the next lock is read. Otherwise a parcel of a lock that appears in between would look outdated.
+        // A *parcel* is an encrypted backup of key shares. List the parcels before reading the next lock. In the opposite order, a new lock
+        // and its parcel could appear between the two reads. The parcel would then match no known lock, and look outdated.
         let parcels = protocol.parcels.labels();
         let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
         let next = protocol.locks.next().map(|(_, next)| next);
@@ -79,6 +81,7 @@ impl Reading {
         // The sandbox hides the key shares. A ceremony or a recovery needs them, so the node leaves its sandbox meanwhile. Both leaving and
         // returning take a restart.
         let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
+        // `open` says why the node runs outside its sandbox, if it does.
         let unconfined_reason = &protocol.context.open;
         let needs_restart = match unconfined_reason {
             // The node is outside its sandbox. It returns there once a temporary reason has passed.

@@ -78,7 +78,9 @@ impl Texts {
     }
 
     /// Logs an error if the brake's file cannot be written or read. The *brake* halts signing after a slashing, and its file lists the
-    /// slashed validators. The message says that the node will retry, and that the failure neither engages nor releases the brake.
+    /// slashed validators.
+    ///
+    /// The node retries. The failure neither engages nor releases the brake.
     fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
@@ -203,8 +205,8 @@ impl Texts {
         }
     }
 
-    /// Warns if the new key shares cannot sign the pending exits. The message tells the operator to sign these exits again once the node
-    /// runs with the new shares.
+    /// Warns if the new key shares cannot sign the pending exits. The operator has to sign these exits again, once the node runs with the
+    /// new shares.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
@@ -224,13 +226,13 @@ impl Texts {
         let recovery = Arc::clone(&self.recovery);
         let disk = &reading.disk;
         let status = &recovery.context.status;
-        let mut due = reading.backup_due;
-        if due.is_none() && disk.recovery_keys.is_empty() {
-            due = Some(NO_RECOVERY_KEY);
+        let mut backup_reminder = reading.backup_due;
+        if backup_reminder.is_none() && disk.recovery_keys.is_empty() {
+            backup_reminder = Some(NO_RECOVERY_KEY);
         }
-        status.set_backup_due(due.map(str::to_owned));
+        status.set_backup_due(backup_reminder.map(str::to_owned));
         status.update(|state| state.has_backup = disk.has_backup);
-        let mut warnings = Vec::from_iter(due);
+        let mut warnings = Vec::from_iter(backup_reminder);
         if jobs.has_deleted_former {
             warnings.push(DELETED);
         }
@@ -262,7 +264,8 @@ impl Texts {
         context.status.set_former_shares(text);
     }
 
-    /// Shows how far a restored node has caught up, and whether the peers store this node's latest parcel.
+    /// Shows how far a restored node has caught up. Also shows whether the peers store this node's latest *parcel*, which is an encrypted
+    /// backup of its key shares.
     fn show_recovery(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
         let protocol = &self.recovery;
         let disk = &reading.disk;
@@ -273,7 +276,7 @@ impl Texts {
             Some((_, why)) => Some(format!(
                 "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
             )),
-            // A parcel is an encrypted backup of key shares. It no longer matters which peers store a backup of replaced shares.
+            // The cluster has replaced this node's key shares, so a backup of them is of no interest.
             None if are_own_shares_replaced => None,
             None => protocol.parcels.text(&latest.summary, &disk.parcels),
         };
@@ -286,7 +289,8 @@ impl Texts {
     }
 }
 
-/// Logs the node's next switch, restart or departure, after that event or its time has changed.
+/// Logs the event that the node now waits for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this
+/// whenever the event or its time changes.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
     // The nodes restart one after another to take new validators. If this node's slot for that has changed, the node has postponed its
     // restart.
@@ -301,7 +305,9 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
     }
 }
 
-/// Describes the upcoming switch, restart or departure of this node.
+/// Describes the event that the node waits for: a switch to a new cluster lock, a restart, or its departure from the cluster.
+///
+/// A node that departs moves its keystores to an archive directory, and stops.
 fn waiting_text(context: &Context, waiting: Waiting) -> String {
     let time = |slot| utc_time(unix_time(&context.spec, slot));
     let after = |last: Epoch| Epoch(last.0.saturating_add(1));
@@ -313,16 +319,14 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             after(last),
             keystore_hint(context)
         ),
-        // The change adds validators, and this node restarts at `slot` to begin running them. The last sentence is an instruction: nobody
-        // may make their deposits until `phalanx deposit check` allows it.
+        // The node restarts at `slot` to run the added validators. Nobody may make their deposits until `phalanx deposit check` allows it.
         Waiting::Turn(slot) => format!(
             "this node takes the new validators at {}{}. Nobody pays for them until `phalanx deposit check` says so",
             time(slot),
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
-            let unconfined_reason = &context.open;
-            let is_outside_sandbox = unconfined_reason.is_some();
+            let is_outside_sandbox = context.open.is_some();
             if is_outside_sandbox {
                 format!("this node restarts at {} to confine its network code", time(slot))
             } else {
@@ -342,7 +346,8 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
     }
 }
 
-/// Returns the advice on how the new keystores reach an external validator client or remote signer. Empty if the node signs by itself.
+/// Returns advice on how the new keystores reach an external validator client or remote signer. The advice is empty if the node uses
+/// neither of them.
 ///
 /// The caller appends the advice to a sentence about the node's restart, so the advice begins with that sentence's full stop.
 fn keystore_hint(context: &Context) -> String {
@@ -353,7 +358,7 @@ fn keystore_hint(context: &Context) -> String {
     if config.validator_keys_dir.is_some() && config.remote_signers.is_empty() {
         return String::new();
     }
-    // The operator must copy the keystores and not move them, because the node still needs the originals.
+    // The originals must stay in the ceremony's output directory, because the node later moves them into place.
     format!(
         ". Before that, give the validator client or remote signer a copy of the keystores in {}. Leave them there: the node moves \
          them to {}",
@@ -364,8 +369,8 @@ fn keystore_hint(context: &Context) -> String {
 
 /// Explains why the node still keeps its former key shares.
 ///
-/// The shares are deleted once every operator has reported two things: it has a backup, and its node attests. The texts shorten this to
-/// "report a backup and work".
+/// The shares are deleted only after every operator's node has done three things: it runs the present lock, it reports a backup, and it
+/// attests. The texts call an attesting node one that "works".
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
@@ -393,13 +398,14 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     }
 }
 
-/// Returns advice for the operator of a restored node. The operator has to find out whether the key shares were replaced since the backup.
-/// The advice names the peers to ask, each with the reason.
+/// Returns advice for the operator of a restored node, who has to find out whether the key shares were replaced since the backup.
+///
+/// `peers` are the operators that have not confirmed the restored shares. The advice names each of them, with the reason.
 fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // A peer with the same lock is listed only if its key shares expire. The text calls their last epoch "an end".
+        // This peer runs the same lock, but its key shares have a last epoch. So a ceremony may have replaced them.
         PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

@@ -43,8 +43,8 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether this node would accept a newer parcel. The node must have a recovery secret to decrypt the parcel, and must have no next
-    /// lock yet.
+    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. The node needs a recovery secret to decrypt the
+    /// parcel. It accepts none while the directory for its next cluster lock exists, because a change of lock is then under way.
     pub(super) fn wants_parcel(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
@@ -56,7 +56,8 @@ impl CatchUp {
 
     /// Whether the labelled parcel belongs to a lock that this node may switch to.
     fn is_newer(&self, label: &Label) -> bool {
-        // The peers may have proven that the present key shares expire. The parcel's lock is then judged against that last epoch too.
+        // The peers may have proven that the present key shares sign only up to some last epoch. If so, the parcel must have new shares
+        // that begin after that epoch.
         let proven_last_epoch = self.context.ends.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
@@ -108,16 +109,18 @@ impl CatchUp {
         }
     }
 
-    /// Downloads a parcel and its cluster lock from a peer, and adopts them.
-    async fn fetch(&self, asked: Asked<'_>, generation: Generation) -> Result<(), Failure> {
-        let json = asked
-            .ask(&Request::Parcel(generation.lock))
+    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. In the errors, "it" is
+    /// the peer.
+    async fn fetch(&self, peer: Asked<'_>, generation: Generation) -> Result<(), Failure> {
+        let lock_hash = generation.lock;
+        let json = peer
+            .ask(&Request::Parcel(lock_hash))
             .await
             .ok_or("it withholds the parcel, or its copy is damaged")?;
         let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
         // The lock can be large, so it is downloaded only if the parcel can be decrypted.
         block_in_place(|| self.check_decrypts(&parcel))?;
-        let lock_json = download_lock(asked, &parcel.label()).await?;
+        let lock_json = download_lock(peer, &parcel.label()).await?;
         block_in_place(|| {
             let lock = Lock::parse(&lock_json).map_err(|_| "it has sent a damaged cluster lock")?;
             self.adopt(&parcel, &lock)
@@ -132,20 +135,23 @@ impl CatchUp {
         })
     }
 
-    /// Stores the parcel's lock and key shares as the node's next lock. The node switches as soon as these shares may sign, and then starts
-    /// as a restored node.
+    /// Decrypts the key shares in `parcel`, and stores them with `next` as the node's next cluster lock.
+    ///
+    /// The node restarts with that lock as soon as the shares may sign. It then takes the same precautions as after a restore from a
+    /// backup.
     fn adopt(&self, parcel: &Parcel, next: &Lock) -> Result<(), Failure> {
         // A parcel from another peer may have been adopted meanwhile.
         if !self.wants_parcel() {
             return Ok(());
         }
         let Context { config, lock: present, key, spec, .. } = &*self.context;
-        let (content, history) = self.with_secret(|opener| {
-            let content = opener.open(parcel, next)?;
-            Ok((content, opener.history(parcel, next, spec.slots_per_epoch)))
+        let (content, history) = self.with_secret(|recovering| {
+            let content = recovering.open(parcel, next)?;
+            Ok((content, recovering.history(parcel, next, spec.slots_per_epoch)))
         })?;
         let files = NodeFiles {
             lock: next,
+            // This count only selects the validators that get deposit files. A recovery writes none.
             new_validators: 0,
             network: &setup::ceremony::network_of_chain(
                 present.definition.fork_version,
@@ -185,20 +191,20 @@ impl CatchUp {
         let passphrase = self.context.config.validator_keys_passphrase.as_ref();
         std::fs::create_dir_all(&paths.keystores)?;
         paths.require_replaceable()?;
-        let (present, _) = KeystoreDirectory::read(&paths.keystores, passphrase)?;
-        // `present` was read with `passphrase`, and now tests it on a keystore.
-        if !present.accepts_passphrase() {
+        let (present_keystores, _) = KeystoreDirectory::read(&paths.keystores, passphrase)?;
+        // Check that the configured passphrase decrypts a present keystore.
+        if !present_keystores.accepts_passphrase() {
             return Err(
                 "the new keystores need the passphrase of the present ones, so start the node with it".into(),
             );
         }
-        let (count_with_password_file, count_without_password_file) = present.own_passwords();
+        let (count_with_password_file, count_without_password_file) = present_keystores.own_passwords();
         let has_only_password_files = count_with_password_file > 0 && count_without_password_file == 0;
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    /// Remembers why `source`, a peer or a file, has failed to provide newer key shares. Logs the reason if it has changed. In the log
-    /// message, "there" means `source`.
+    /// Remembers why fetching newer key shares from `source` has failed. `source` names a peer or a file. Logs the reason if it has
+    /// changed.
     fn note_failure(&self, source: String, error: &Failure) {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());

@@ -71,8 +71,9 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Returns the part of a response that concerns parcels: the labels of the parcels that this node stores for `node`, and the locks for
-    /// which this node accepts parcels.
+    /// Starts the response to a `Request::News` from `node`, by filling in the fields about *parcels* (encrypted backups of key shares).
+    ///
+    /// `parcels` gets the headers of the parcels that we store for `node`. `locks` gets the cluster locks for which we accept parcels.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -108,7 +109,9 @@ impl Parcels {
         self.store.lock().get(node, lock)
     }
 
-    /// Returns up to `PART_BYTES` of the lock file with this hash, but only if `node` has a parcel of that lock here.
+    /// Returns up to `PART_BYTES` of the lock file with this hash, starting at `offset`.
+    ///
+    /// `node` gets the file only if we store its *parcel* for that lock. A parcel is an encrypted backup of a node's key shares.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         let has_parcel_of_lock = self.label(node, hash).is_some();
         if !has_parcel_of_lock {
@@ -130,11 +133,11 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores a parcel of this node, which is an encrypted backup of this node's key shares. A restored node has
-    /// lost its own copy, and can learn of the parcel only from a peer. Does nothing if the node already knows of a parcel.
+    /// Finds out whether the peer stores one of our *parcels*, which are encrypted backups of our key shares. A restored node has no parcel
+    /// on its own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
     ///
-    /// The operator may have thrown away a backup that can open the parcel. Whoever finds that backup could get the shares. So the node
-    /// lifecycle needs to know of the parcel, in order to overwrite it with a new one.
+    /// A backup that the operator has thrown away may still open that parcel. So the node lifecycle needs to know of the parcel. It then
+    /// replaces the parcel with one that only the remaining backups can open.
     ///
     /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
     /// `Parcel::parse` checks its signature.
@@ -189,7 +192,8 @@ impl Parcels {
 
     /// Encrypts this node's key shares as a parcel, and stores the parcel. This can be slow.
     ///
-    /// `hash` selects the present or the next lock. `recipients` are the recovery keys of this node's older backups.
+    /// `hash` is the hash of the present or the next cluster lock, and selects that lock's shares. `recipients` are the recovery keys of
+    /// this node's older backups.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -197,7 +201,8 @@ impl Parcels {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let context = &self.context;
         let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
-            // A node with a next lock runs outside its sandbox, so it can read the new keystores itself.
+            // The hash is that of the next lock. While a next lock exists, the node runs outside its sandbox, and can read the new
+            // keystores itself.
             Some((next_lock, next_facts)) => {
                 let is_next_lock = true;
                 parcel::seal(
@@ -208,7 +213,7 @@ impl Parcels {
                     recipients,
                 )?
             }
-            // The hash is that of the present lock. Its key shares are held by another process, the keeper, which seals the parcel.
+            // The hash is that of the present lock. Only the keeper holds the present key shares, so ask the keeper to seal them.
             None => {
                 let request = request::Request::Seal(recipients.to_vec());
                 let answer = Handle::current().block_on(context.keeper.ask(request))?;
@@ -230,8 +235,8 @@ impl Parcels {
         Ok(())
     }
 
-    /// Returns a status text that says how many peers store this node's parcel of the `latest` lock. `labels` lists the parcels on this
-    /// node's disk.
+    /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted ("sealed")
+    /// copy of the key shares. `labels` lists the parcels on this node's disk.
     ///
     /// An older backup lacks the latest key shares, so a node that is restored from it has to fetch the parcel from a peer.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {

@@ -22,6 +22,9 @@ use crate::changes::context::Context;
 /// A restored node retries sooner, because it may need a parcel from the other node.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
+/// The shorter limit that a restored node uses in place of [`LONGEST_VISIT_PAUSE`].
+const LONGEST_VISIT_PAUSE_IF_RESTORED: Duration = LONGEST_PAUSE;
+
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -31,8 +34,8 @@ impl RecoveryProtocol {
     /// The pause between two attempts doubles. It is reset when all peers are connected, or when a peer announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
-        // A restored node may need a parcel from a peer, so it retries more often: `LONGEST_PAUSE` is the shorter of the two limits.
-        let longest_pause = if *is_restored { LONGEST_PAUSE } else { LONGEST_VISIT_PAUSE };
+        // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
+        let longest_pause = if *is_restored { LONGEST_VISIT_PAUSE_IF_RESTORED } else { LONGEST_VISIT_PAUSE };
         let mut other_shares = host.other_shares();
         let mut pause = FIRST_PAUSE;
         let mut due = Instant::now();
@@ -95,7 +98,8 @@ impl RecoveryProtocol {
     /// proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
-        // Removed nodes have no position in the cluster. The temporary host needs an index for each node, so any unused index will do.
+        // Removed nodes have no position in the cluster, but the temporary host needs an index for each node. That host knows no other
+        // peers, so any index but our own is free.
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
         let mut to_visit = Vec::new();
         for (index, public_key) in free_indices.zip(nodes) {
@@ -107,10 +111,9 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // `exchange_proofs` does not say whether it has sent any proofs. It has done so if we have proofs that the removed node asked
-            // for.
-            let was_sent_proofs =
-                self.context.ends.watch().borrow().proofs_for(&response.unsettled).is_some();
+            // The response lists the proofs that the removed node lacked. If we have any of them, `exchange_proofs` has just sent them.
+            let wanted_by_node = &response.unsettled;
+            let was_sent_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
             // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
             if was_sent_proofs { None } else { Some(node.public_key) }
         };
@@ -119,8 +122,8 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity. The host is used to exchange proofs that
-    /// locks were replaced, which the warning calls "the ends of locks".
+    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity. The host serves to exchange proofs that
+    /// locks were replaced. Logs a warning and returns `None` if the host cannot start.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

@@ -76,7 +76,7 @@ impl CheckedSuggestion<'_> {
 
     /// Signs and stores the approval. The caller must have obtained the operator's confirmation.
     pub(in crate::command) fn commit(mut self) -> anyhow::Result<change::Id> {
-        self.checked.store(&mut self.pending_changes, &self.entry, self.new)?;
+        self.checked.sign_and_store(&mut self.pending_changes, &self.entry, self.new)?;
         self.pending_changes.warn_unless_running();
         Ok(self.entry.id)
     }
@@ -92,8 +92,8 @@ pub(super) struct FlagAnswers<'a> {
 /// Fetches the state of the chain from this operator's own beacon nodes.
 pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
-    // The beacon nodes come from `--beacon-node`, or from the settings that the node saves when it starts. The error means that neither
-    // exists.
+    // Without `--beacon-node`, the URLs come from the settings that the node saves whenever it starts. So the list is empty if the flag is
+    // missing and no settings are saved.
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
@@ -193,7 +193,7 @@ impl CheckedChange {
         content: &Content,
         chain: ChainView,
     ) -> anyhow::Result<CheckedChange> {
-        // These are the exits that an approval will sign. They have no signatures yet.
+        // `signed_exits` lists the exit messages that an approval would sign.
         let exits = content.signed_exits(&pending_changes.lock);
         exit::require_indices(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
@@ -238,7 +238,7 @@ impl CheckedChange {
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
         );
-        // In both notes, "then" means when the change takes effect.
+        // The last note says what will happen when the change takes effect.
         let last_note = if content.removes(me) {
             "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more."
         } else {
@@ -355,12 +355,14 @@ impl CheckedChange {
         Ok(number)
     }
 
-    /// Shows the suggestion, asks for confirmation, and stores the approval. `unstored` is the suggestion's signed statement, if that is
-    /// not stored yet.
+    /// Shows the suggestion, asks for confirmation, and stores the approval.
+    ///
+    /// `new_suggestion` is `Some` if the operator is making the suggestion right now. It holds the signed suggestion, which is not on disk
+    /// yet.
     pub(super) fn approve(
         self,
         pending_changes: &mut PendingChanges<'_>,
-        (entry, unstored): (&Entry, Option<Statement>),
+        (entry, new_suggestion): (&Entry, Option<Statement>),
         answers: FlagAnswers<'_>,
     ) -> anyhow::Result<()> {
         let will_ask = !answers.yes;
@@ -370,8 +372,8 @@ impl CheckedChange {
         let confirmation =
             ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
         if let Err(error) = confirmation {
-            let is_stored = unstored.is_none();
-            if is_stored && error.is::<terminal::Declined>() {
+            let is_already_on_disk = new_suggestion.is_none();
+            if is_already_on_disk && error.is::<terminal::Declined>() {
                 // The operator has said no, but a stored suggestion stays open. Explain how to close it.
                 let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
                 bail!(
@@ -381,7 +383,7 @@ impl CheckedChange {
             }
             return Err(error);
         }
-        self.store(pending_changes, entry, unstored)?;
+        self.sign_and_store(pending_changes, entry, new_suggestion)?;
         let updated_entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
         let done = if needs_our_approval {
             "You have approved it."
@@ -393,13 +395,13 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs the confirmed change. Stores the suggestion's statement if it is `unstored`. Stores this operator's approval if the change
-    /// needs that approval.
-    fn store(
+    /// Signs the confirmed change, and writes the results to disk. These are `new_suggestion`, if there is one, and this operator's
+    /// approval, if the change needs it.
+    fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
         entry: &Entry,
-        unstored: Option<Statement>,
+        new_suggestion: Option<Statement>,
     ) -> anyhow::Result<()> {
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
         let signatures = self.sign(pending_changes, entry.content())?;
@@ -408,7 +410,7 @@ impl CheckedChange {
         let now = unix_now();
         // Add the suggestion and the approval to the list in memory (the *board*), which validates them. Write them only afterwards.
         let board = &mut pending_changes.stored.board;
-        if let Some(suggestion) = &unstored {
+        if let Some(suggestion) = &new_suggestion {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
         }
         let approval = if needs_our_approval {
@@ -416,12 +418,12 @@ impl CheckedChange {
         } else {
             None
         };
-        if let Some(suggestion) = unstored {
+        if let Some(suggestion) = new_suggestion {
             pending_changes.stored.store(&suggestion)?;
         }
         if let Some(approval) = approval {
             pending_changes.stored.store_approval(&approval, &signatures)?;
-            // An earlier `exit drop` may have left a note that forbids this exit. The approval deletes that note.
+            // If the change exits validators, an earlier `exit drop` may have left notes that forbid those exits. Delete the notes.
             let partial_exits = ExitStore::partial(&pending_changes.node.data());
             for (key, exit) in entry.content().exits(&pending_changes.lock) {
                 partial_exits.want_again(&key, exit.epoch);
@@ -481,8 +483,10 @@ pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyh
     terminal::say(text)
 }
 
-/// Warns if `digits`, the start of a suggested change's hash, is too short to identify the change safely. With `--yes` nobody reads the
-/// description, so only the digits determine what is approved. The warning asks for the longer ID that the genuine author has seen.
+/// Warns if `digits`, the start of a suggested change's hash, is too short to identify the change safely.
+///
+/// With `--yes` nobody reads the description, so the digits alone determine what is approved. An intruder could forge a suggestion whose
+/// hash begins with the same few digits. The operator should get a longer ID from the author of the real suggestion.
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
         eprintln!(
@@ -557,9 +561,11 @@ fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // A restored node's key shares may have expired since the backup. So the node waits until the other operators confirm the shares.
-    // Refuse a ceremony during that wait. Removing an operator would also remove the need for its confirmation, which could let the node
-    // sign with expired shares.
+    // A restored node's key shares may have expired since the backup. So the node waits until the other operators confirm that the shares
+    // are current.
+    //
+    // Refuse a ceremony during that wait. A ceremony could remove an operator who has not confirmed yet. The node would then stop waiting
+    // for that operator, and might sign with expired shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"

@@ -56,14 +56,14 @@ pub(super) fn examine_directory(
     for path in entries.iter().filter(|path| !paths_to_split.contains(path.as_path())) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         if name.ends_with(".json") && may_hold_other_key(path, &keys) {
-            // This keystore's key will not be split, because the loader skips files with such a name or location. The operator can keep the
-            // key elsewhere. Or the operator can move and rename the file to match the loaded keystores, and run the split again.
+            // The loader has skipped this keystore because of its name or location, so its key will not be split. The operator must either
+            // keep the file, or move and rename it to match the loaded keystores and split again.
             warnings.push(format!(
                 "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
                 path.display()
             ));
         } else if name.ends_with(".json") && is_keystore(path) {
-            // This keystore is a second copy of a key that is being split. The key was loaded from the other copy.
+            // This keystore is a duplicate. Its key was loaded from another file, and will be split.
             warnings.push(format!(
                 "{} is left out: it names a key that is split from another file",
                 path.display()
@@ -123,6 +123,7 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     if !path.exists() {
         return Ok(());
     }
+    // If the lock is unreadable, the keystores could be its key shares. So fail in that case too.
     let lock = cluster_files::load_lock(path)
         .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
@@ -159,7 +160,8 @@ fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bo
     }
 }
 
-/// Reads a file that may be a keystore. Returns no bytes for anything but a readable regular file of a keystore's size.
+/// Reads a file that may be a keystore. The result is empty if the file is unreadable, is not a regular file, or is too large for a
+/// keystore.
 fn read_or_empty(path: &Path) -> Vec<u8> {
     if !path.is_file() {
         return Vec::new();
@@ -194,7 +196,7 @@ fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
             }
         }
         if is_skipped || found.len() == MAX_ENTRIES {
-            // The message says that this directory was not searched completely, so it may hold keystores that will not be split.
+            // This directory was not searched completely. It may hold keystores that will not be split, so the operator has to look.
             warnings.push(format!(
                 "the search for keystores that are left out ends at {}: look there yourself",
                 directory.display()

@@ -194,7 +194,8 @@ async fn deliver_exit(
     // node still has the signature in memory. So this command has to write the file.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
-        // A restart makes the node load the exit from that file.
+        // The signature is not new to the running node, so the node might not act on it. After a restart, the node loads the exit afresh
+        // from the file.
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );

@@ -78,17 +78,16 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows the changes, and asks for confirmation unless `--yes` is given.
+/// Shows the changes, and asks for confirmation where that is needed. `--yes` always skips the question.
 ///
-/// Without a terminal, an ordinary change needs no confirmation. A return to a former fee recipient always needs confirmation, so a script
-/// must pass `--yes` for it.
-fn confirm(review: &Review, is_confirmed: bool) -> anyhow::Result<()> {
+/// On a terminal, every change needs confirmation. In a script, only a return to a former fee recipient does, so the script must pass
+/// `--yes` for it.
+fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     let returns_to_former_recipient = review.is_return;
     let needs_confirmation = returns_to_former_recipient || std::io::stdin().is_terminal();
-    let must_ask = needs_confirmation && !is_confirmed;
-    if !must_ask {
+    if has_yes_flag || !needs_confirmation {
         return Ok(());
     }
     // Also print the changes to standard error, so that the operator sees them when the output is redirected.

@@ -74,8 +74,10 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
     }
 }
 
-/// Returns a message that says whose approvals are still missing, and which command those operators have to run. The message ends with a
-/// longer form of the suggestion's ID, which is safe to use with `--yes`.
+/// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
+///
+/// The command uses the suggestion's short ID, which an intruder could match with another suggestion. `--yes` skips the review that would
+/// reveal this, so the message also gives a longer ID for use with `--yes`.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
