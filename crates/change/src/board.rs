@@ -93,10 +93,10 @@ impl Board {
         entries
     }
 
-    /// Returns every report by which an operator says that it has the new lock. The reports about the best supported change come last.
+    /// Returns the operators' reports that they have a new lock. The changes with the most reports come last in the list.
     ///
-    /// A faulty operator may have reported several changes. [`Ends`] keeps only that operator's last report, so the order decides which
-    /// counts.
+    /// The order matters if a faulty operator has reported several changes. Of these reports, [`Ends`] keeps the one that comes last in the
+    /// list.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -181,7 +181,10 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that `content` conflicts with no suggestion that this node's operator is committed to, ignoring the suggestion `except`.
+    /// Checks that a proposed change does not conflict with this operator's commitments. An operator commits to a suggestion by approving
+    /// it, for example.
+    ///
+    /// `content` is the proposed change. The suggestion `except` is left out of the check.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
@@ -251,9 +254,10 @@ impl Board {
     /// Signs a decline for this node's operator. A decline by the author withdraws the suggestion.
     ///
     /// # Errors
-    /// [`Refusal::TooLate`] if this node has done its part, or if the change is done. [`Refusal::Closed`] if the suggestion has ended in
-    /// another way. [`Refusal::Unknown`] if the board lacks the suggestion. Adding the decline fails with [`Refusal::NotAsked`] if this
-    /// operator has no say.
+    /// - [`Refusal::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
+    /// - [`Refusal::Closed`]: the suggestion has ended in another way.
+    /// - [`Refusal::Unknown`]: the board lacks the suggestion.
+    /// - [`Refusal::NotAsked`]: this operator has no say in the change.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
         let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
@@ -278,7 +282,8 @@ impl Board {
     /// Signs a statement that hands this node's partial signatures to its peers.
     ///
     /// # Errors
-    /// [`Action::Release`] is not due, or the number of signatures does not match the suggestion's validators.
+    /// - [`Refusal::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
+    /// - [`Refusal::Misplaced`]: the number of signatures does not match the suggestion's validators.
     pub fn release(
         &mut self,
         id: Id,
@@ -317,9 +322,9 @@ impl Board {
         self.ceremony = id;
     }
 
-    /// Tells the board which changes the cluster has [abandoned](Ends::void).
+    /// Tells the board which changes the cluster has abandoned. Such a change is [void](Ends::void), and counts as failed.
     ///
-    /// Call this before loading the stored statements. A suggestion that is already on the board is not marked as abandoned.
+    /// Call this before loading the stored statements, because the call affects only suggestions that are added later.
     pub fn set_void(&mut self, ends: &Ends) {
         self.void = ends.void_changes().clone();
     }
@@ -361,9 +366,10 @@ impl Board {
         actions
     }
 
-    /// Whether this node has to send its partial signatures for a change that needs no ceremony.
+    /// Whether this node has to release its partial signatures, that is, send them to its peers. The change must be one without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // If this operator has suggested exit files, its command sends the signatures after writing the files. The node must not send them.
+        // Only a suggestion of exit files has a `recipient`. Its author releases the signatures from the command line, after writing the
+        // files. So the author's node must not release them.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -450,9 +456,10 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 
 /// Checks that the operator may make this statement about the suggestion.
 ///
-/// Partial signatures take much space. So the board stores them only for a suggestion that enough operators have approved.
+/// A statement with partial signatures is large, so it is allowed only once enough operators have approved. A report of a new lock needs
+/// these approvals too.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    // The author may make and withdraw a suggestion even if the change does not need the author's approval.
+    // The author may always make the suggestion, and withdraw it by declining. The change need not require the author's approval.
     let is_suggestion_or_withdrawal =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
     let may_speak = is_suggestion_or_withdrawal || entry.needed.operators.contains(&operator);

@@ -30,7 +30,8 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` hashes only inputs that are longer than 32 bytes. The prefix `DOMAIN` makes sure that this input is long enough.
+        // `hash_bytes` merely pads an input of up to 32 bytes, which would reveal the data. The prefix `DOMAIN` makes the input long enough
+        // to be hashed.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -50,8 +51,8 @@ impl PeerReports {
 
     /// Returns the newest valid list that is newer than `own` and that enough peers report, in a cluster of `nodes` nodes.
     ///
-    /// It takes f + 1 peers, because one of them is honest. It also takes at least two peers, so that even where f = 0 a single peer cannot
-    /// make the cluster trust a builder of its choice.
+    /// At least f + 1 peers must report the list, so that one of them is honest. Where f = 0, two peers are still required. So a single
+    /// peer can never make the cluster trust a builder of its choice.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);

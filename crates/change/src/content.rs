@@ -150,7 +150,7 @@ pub struct Needed {
 }
 
 impl Content {
-    /// Whether the change needs a key ceremony, which gives the cluster a new lock. Other changes need only a threshold of operators.
+    /// Whether the change needs a key ceremony, which gives the cluster a new lock.
     pub fn changes_lock(&self) -> bool {
         !matches!(
             self,
@@ -306,8 +306,10 @@ impl Content {
         Ok(Needed { operators, count: lock.definition.threshold as usize })
     }
 
-    /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed.
+    /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed. `created` is the time of
+    /// the suggestion, in Unix seconds.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
+        // The signers of such a change are the validators, because each signs a registration or an exit.
         let validator_positions = self.signers();
         check_validator_positions(&validator_positions, lock)?;
         if let Content::ExitFiles { recipient: encryption_key, .. } = self {
@@ -346,8 +348,8 @@ impl Content {
         matches!(self, Content::Exit { .. })
     }
 
-    /// Checks a change that needs a ceremony. Returns the new definition and the operators whose shares take part, or `None` if the change
-    /// needs no ceremony.
+    /// Checks the change's ceremony, if the change needs one. Returns the new cluster definition, and the operators whose shares take part.
+    /// Returns `None` for a change without a ceremony.
     fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self {
@@ -405,7 +407,7 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
 fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
     let has_empty_group = groups.iter().any(|group| group.validators.is_empty());
     if groups.len() > GROUPS || has_empty_group {
-        // The message calls a group's fee recipient and gas limit a "value".
+        // In this error text, a "value" is a group's fee recipient and gas limit. A value is "unused" if its group has no validator.
         return Err(impossible(format!(
             "a suggestion has at most {GROUPS} different values, and no unused one"
         )));

@@ -134,12 +134,12 @@ struct StoredLock {
 }
 
 impl Reports {
-    /// Returns the change that has replaced `lock`, if enough operators report the same change.
+    /// Returns the replacement of `lock` (its [`End`]), if enough operators report the same replacement.
     ///
-    /// The reports can prove two changes: one that added validators, and one that made new key shares. The latter is returned then.
+    /// If both an addition of validators and a change of key shares are proven, returns the change of key shares.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
-        // reports are possible, because at least two of the three operators take part in every ceremony.
+        // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Every
+        // ceremony has at least two of the three operators, and each participant reports. So two reports are always available.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
@@ -160,8 +160,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// An operator makes at most two reports about a lock: one of added validators, and one of new key shares. A repeated report is not
-    /// added. Nothing is added either if the node is no operator of the lock.
+    /// An operator can report once that validators were added, and once that the key shares were replaced. A second report of the same kind
+    /// is not added. Nothing is added either if the node is no operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -183,8 +183,8 @@ impl Reports {
 impl Ends {
     /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
-    /// Damaged data is skipped. A skipped report is not lost for good as long as the node still knows its lock, because the node requests
-    /// missing reports from its peers.
+    /// Damaged data is skipped. Peers can supply a skipped report again, provided that this node still knows the lock that the report is
+    /// about.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -206,7 +206,7 @@ impl Ends {
         let _ = self.take(std::slice::from_ref(report));
     }
 
-    /// Makes `present` the node's present lock. The earlier locks become former locks.
+    /// Records that the node now runs the lock `present`. The locks that the node has run before stay in the list, with their reports.
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
@@ -214,8 +214,8 @@ impl Ends {
 
     /// Drops the reports of an abandoned change, and ignores any that arrive later.
     ///
-    /// A proof needs f + 1 reports, and an abandoned change may lack only one of them. A faulty operator could otherwise add that report,
-    /// and so prove a change that all others have given up.
+    /// A proof needs f + 1 reports, and an abandoned change may already have f. If these reports still counted, one faulty operator could
+    /// complete the proof of a change that all others have given up.
     pub fn void(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -248,15 +248,17 @@ impl Ends {
         &self.locks[0]
     }
 
-    /// Returns the change that has provably replaced the present lock, if any. A change that made new key shares takes precedence over a
-    /// change that added validators.
+    /// Returns the present lock's [`End`]: the change that has replaced this lock. Returns `None` unless the operators' reports prove such
+    /// a change.
+    ///
+    /// A change that made new key shares takes precedence over a change that added validators.
     pub fn end(&self) -> Option<End> {
         let (present, present_reports) = self.present();
-        // Locks that differ only in added validators have the same key shares. So a proof about any such lock applies to the present
-        // shares.
+        // Adding validators makes a new lock, but keeps the key shares. So the proof that the present shares were replaced may be about an
+        // older lock.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
         let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
-        // An `End` is ordered by its last epoch, so `min` picks the earliest last epoch.
+        // If the proofs name different last epochs, the earliest is the strictest limit on signing. An `End` sorts by that epoch.
         let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
         replacement_of_shares.or_else(|| present_reports.proven_end(present))
     }
@@ -266,18 +268,19 @@ impl Ends {
         self.end()?.last_epoch
     }
 
-    /// Whether a proven change has removed this node's operator from the present lock.
+    /// Whether the operators' reports prove a change that has removed this node's operator from the cluster.
     pub fn is_removed(&self) -> bool {
-        let Some(end) = self.end() else { return false };
-        let Some(removal) = self.removals.get(&end.id) else { return false };
+        let Some(proven_change) = self.end() else { return false };
+        let Some(removal) = self.removals.get(&proven_change.id) else { return false };
         let Body::Suggestion(suggestion) = &removal.body else { return false };
         let (present, _) = self.present();
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether a peer has announced the key shares of one of this node's former locks. Such a peer is behind this node.
+    /// Whether `announced` identifies the key shares of a lock that this node ran earlier. A peer that announces replaced shares has missed
+    /// a change.
     ///
-    /// A former lock that differs only in its validators has the present shares, so these can match too.
+    /// Adding validators keeps the key shares. After such a change, the result is true for the present shares too.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -285,10 +288,11 @@ impl Ends {
         former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs this node's report that a ceremony has replaced the present lock. Returns whether the report is new.
+    /// Signs this node's report that a ceremony has made a successor to the lock that the node runs. Returns whether the report is new.
     ///
-    /// If the ceremony made new key shares, the node also signs a report for each former lock that has the present shares. A peer may still
-    /// run such a lock, because it missed an addition of validators. That peer can verify only reports about its own lock.
+    /// Adding validators changes the lock but keeps the key shares, so older locks may have the same shares. If the ceremony has replaced
+    /// these shares, the node signs a report about each such lock too. A peer may still run an older lock, and can verify only reports
+    /// about that lock.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
@@ -353,11 +357,12 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A faulty operator may have given this node a different report than it gave the others. So the offered reports replace the
-            // held reports if the offered reports prove more.
-            let proves_more = offered.proven(lock) > held_reports.proven(lock);
+            // A faulty operator may have given this node a different report than it gave the others, and so spoilt a proof. Therefore the
+            // offered reports replace the held reports if they give a stronger proof. From weak to strong, reports prove nothing, added
+            // validators, or new key shares.
+            let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
-                if proves_more || !held_reports.by_key.contains_key(&report_key) {
+                if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
                     held_reports.by_key.insert(report_key, report);
                     is_new = true;
                 }
@@ -377,15 +382,15 @@ impl Ends {
         if self.removals.contains_key(&id) {
             return false;
         }
-        // Find the lock that this suggestion has replaced, according to enough reports.
+        // Enough operators must report that this suggestion has replaced one of the node's locks.
         let replaced = self
             .locks
             .iter()
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The proof covers the suggestion's content, but not its signature field. A peer could fill that field with megabytes, which
-        // this node would then store. So the signature is verified too.
+        // The reports name the suggestion by a hash, which does not cover the signature field. A peer could fill that field with megabytes
+        // for this node to store. So the signature is verified too.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -393,8 +398,9 @@ impl Ends {
         true
     }
 
-    /// Adds what another node has sent: the reports that locks were replaced, and the *removals*, which are suggestions that removed
-    /// operators. Returns whether anything was new.
+    /// Verifies and adds the evidence that another node has sent. Returns whether anything was new.
+    ///
+    /// The evidence has two parts: reports about replaced locks, and *removals*. A removal is a suggestion to remove operators.
     ///
     /// # Errors
     /// As [`Ends::take`].
@@ -419,8 +425,8 @@ impl Ends {
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
     ///
-    /// This serves peers that cannot dial this node, and so cannot request proofs. Such a peer lists the `asked` locks when it answers a
-    /// request of this node. The caller then sends the result to that peer.
+    /// A peer that cannot dial this node cannot request proofs. Such a peer names the `asked` locks in a response instead, and the caller
+    /// sends it the result.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -445,9 +451,9 @@ impl Ends {
         former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
     }
 
-    /// Returns the locks for which this node has no proof that their key shares were replaced. Peers may have such a proof.
+    /// Returns the locks whose key shares are not known to be replaced. Peers may have the missing proofs.
     ///
-    /// The latest lock comes first, and the list is cut to the size of one request.
+    /// The latest lock comes first. The list has at most `MAX_ASKED_LOCKS` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
         let unproven =
             self.locks.iter().filter(|(lock, reports)| reports.proven(lock) != Proven::SharesReplaced);
@@ -456,10 +462,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about a lock for one of two reasons:
-    ///
-    /// - The node has no proof that the lock's key shares were replaced.
-    /// - The lock is the present one and was replaced, but the node does not know yet whether the change has removed its operator.
+    /// The node asks about each lock whose key shares are not known to be replaced. It also asks about the lock that it runs, while it
+    /// cannot tell whether a proven change has removed this operator.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -469,21 +473,21 @@ impl Ends {
         locks
     }
 
-    /// Whether a proven change has replaced the present lock, and may have removed this operator without the node's knowledge.
+    /// Whether a change is proven, but this node cannot tell if that change has removed this operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
-        // A node reports new key shares only after taking part in their ceremony. Such a node knows what the change does.
+        // If this node has signed a report of new key shares, it took part in the ceremony. So it knows who was removed.
         let has_reported_new_shares = present.position(&self.node).is_some_and(|me| {
             present_reports.by_key.contains_key(&ReportKey { operator: me.0, replaces_shares: true })
         });
         if has_reported_new_shares {
             return false;
         }
-        let Some(change) = self.end() else { return false };
-        // Only the change's suggestion names the removed operators. A peer omits the suggestion if nobody was removed, but also if the peer
-        // is faulty or runs release 0.4.0. So without the suggestion, this node cannot tell.
-        let has_suggestion = self.removals.contains_key(&change.id);
-        !has_suggestion
+        let Some(proven_change) = self.end() else { return false };
+        // The change's suggestion names the removed operators, so a node that has the suggestion can tell. Peers send the suggestion along
+        // with the proof if somebody was removed. But a faulty peer or release 0.4.0 may leave it out, so its absence shows nothing.
+        let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
+        !knows_who_was_removed
     }
 
     /// Returns the operators' reports about the `asked` locks, as many as fit in one message.

@@ -103,7 +103,7 @@ impl Entry {
 
     /// Returns the suggestion's state at `now`, in Unix seconds.
     pub fn state(&self, now: u64) -> State {
-        // Whether too few operators remain to approve the change, if these operators drop out.
+        // A change is blocked if it cannot get enough approvals without the `dropouts`.
         let is_blocked_by = |dropouts: BTreeSet<PeerIndex>| {
             self.needed.operators.difference(&dropouts).count() < self.needed.count
         };
@@ -144,8 +144,10 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns `Some` once f + 1 operators report the new lock with the same last epoch. The inner value is that epoch, or `None` if the
-    /// key shares stay valid.
+    /// Returns `Some` once f + 1 operators report the new lock, and agree on the last epoch of the old key shares. The inner value is that
+    /// epoch, or `None` if the old shares stay valid.
+    ///
+    /// A change that the cluster has abandoned (`is_void`) is never confirmed.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {
         if self.is_void {
             return None;

@@ -51,7 +51,10 @@ impl Question {
         }
     }
 
-    /// Whether this question lists a statement that `other` lacks. Always false if the two questions are for different locks.
+    /// Whether this question's sender has a statement that the sender of `other` lacks. Each question lists the statements that its sender
+    /// has.
+    ///
+    /// Always false if the two questions are for different locks.
     pub fn has_more_than(&self, other: &Question) -> bool {
         if self.lock != other.lock {
             return false;
@@ -79,10 +82,12 @@ impl Question {
                 if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // An answer ends once it has the size of the largest allowed statement. So an answer stays below twice that size.
+                // The size is checked before a statement is added, so the last statement may overshoot. No statement is larger than
+                // `STATEMENT_BYTES`, so an answer stays below twice that size.
                 if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
                     return answer;
                 }
+                // The extra byte allows for a separator between statements.
                 bytes += statement.to_json().len() + 1;
                 answer.push(statement);
             }
@@ -90,10 +95,10 @@ impl Question {
         answer
     }
 
-    /// Returns the suggestions that the asking node can accept, the most important first.
+    /// Returns the suggestions that the asking node can accept, in the order in which their statements go into an answer.
     ///
-    /// An answer has a limited size, and a faulty author could fill it with suggestions that nobody else approves. So the suggestions that
-    /// the asking node already knows come first, and ties are broken by the number of approvals.
+    /// An answer has a limited size, and a faulty author could fill it with suggestions that nobody else approves. So the asking node first
+    /// gets the missing statements about suggestions that it already has. Within each group, suggestions with more approvals come first.
     fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
         let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();

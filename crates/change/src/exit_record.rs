@@ -89,12 +89,13 @@ impl ExitRecord {
         recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// Returns one sentence per holder, such as "operator 1 has exit files of 3 validators". Only validators that `is_selected` accepts are
-    /// counted.
+    /// Describes who holds signatures of exits, in sentences such as "operator 1 has exit files of 3 validators". Only validators that
+    /// `is_selected` accepts are counted.
     ///
-    /// All former operators are merged into one sentence. So the number of sentences does not grow with each change of operators.
+    /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // The key is the text before and after the number of validators. Holders with the same text share a sentence.
+        // The map is indexed by a sentence's text before and after the number of validators. So holders with the same text share a
+        // sentence.
         let mut validators_by_text: BTreeMap<(String, &str), BTreeSet<GroupKey>> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -124,12 +125,13 @@ impl Holder {
         if !makes_exit_files {
             return None;
         }
-        // The author releases its own signatures after writing the files. Before that, the author knows that it has no files.
+        // The author sends its own signatures only after writing the files. So if this operator is the author and has not sent them, no
+        // files exist yet.
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author counts as a holder in two cases. Either this operator has given the author its signatures, or the author can complete
-        // the exits without them. The author can add its own signatures in secret, so it always counts as one signer.
+        // The author is recorded once it has this operator's signatures, or has enough other signatures to complete the exits. The author
+        // can sign in secret, so it always counts as one signer.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;
@@ -141,7 +143,7 @@ impl Holder {
         Some(Holder::Operator(author.public_key))
     }
 
-    /// Returns a short label for the holder, which is used in lists of exits and in sentences.
+    /// Returns a short name for this holder of exit signatures. Lists of exits and messages show the name.
     pub fn name(self, lock: &Lock) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {
@@ -153,8 +155,8 @@ impl Holder {
         }
     }
 
-    /// Returns the beginning and the end of the sentence that describes this holder. The caller puts a count such as "3 validators" between
-    /// the two parts.
+    /// Returns the text that tells the operator which exit signatures this party holds, in two parts. The caller puts a count such as "3
+    /// validators" between the parts. The second part ends the sentence, and adds a warning.
     fn sentence_parts(self, lock: &Lock) -> (String, &'static str) {
         match self {
             Holder::Operator(_) => (

@@ -13,17 +13,18 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two notes that would forbid this exit, whether or not they are stored. `epoch` is the epoch in the exit message.
+/// Returns the two possible records that the operator has cancelled this exit. The first covers only this exit, and the second covers all
+/// exits of the validator. `epoch` is the epoch in the exit message.
 ///
-/// The first note covers only this exit, and the second covers all exits of the validator. Signing or approving the exit again deletes
-/// both.
+/// The caller looks these records up in its storage. It deletes both if the operator later signs or approves the exit.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }
 
-/// Whether the operator has cancelled ("dropped") this exit, either singly or together with all exits of the validator.
+/// Whether the operator has cancelled ("dropped") this exit, or all exits of the validator.
 ///
-/// Each cancellation is stored as a [`Dropped`] note. `has_note` looks a note up in the node's storage.
-pub fn is_dropped(key: GroupKey, epoch: Epoch, has_note: impl Fn(&Dropped) -> bool) -> bool {
-    notes_against(key, epoch).iter().any(has_note)
+/// Each cancellation is stored as a [`Dropped`] note. `is_stored` looks a note up in the node's storage.
+pub fn is_dropped(key: GroupKey, epoch: Epoch, is_stored: impl Fn(&Dropped) -> bool) -> bool {
+    let possible_notes = notes_against(key, epoch);
+    possible_notes.iter().any(is_stored)
 }

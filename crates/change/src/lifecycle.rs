@@ -129,8 +129,8 @@ impl Lifecycle {
     /// Tells the ledger to refuse everything after the last epoch of the key shares. Otherwise old and new shares could both sign in one
     /// epoch.
     ///
-    /// The node learns that epoch from the operators' reports, or from a recovered next lock. The ledger is told only when either value is
-    /// new.
+    /// That epoch has two sources: the operators' reports, and a next lock that was recovered from a backup. For each source, the ledger is
+    /// told only when the epoch changes.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.ends.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -157,16 +157,16 @@ impl Lifecycle {
 
     /// Keeps the engine and the disk in agreement about the brake, which halts signing after a slashing.
     ///
-    /// Slashed validators go from the engine to the disk, so that a restart does not release the brake. Changes on the disk go back to the
-    /// engine.
+    /// When the engine finds slashed validators, they are stored, so that a restart does not release the brake. When the stored state
+    /// changes, the engine is told.
     fn sync_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
         let are_all_stored = stored.is_some_and(|stored| facts.slashed.is_subset(&stored.slashed));
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // The engine is told even of a change that it caused itself. The engine's inputs are recorded for replay, and a recording may begin
-        // after the slashing. Without this input, a replay of that recording would run with the brake released.
+        // This action is sent even if the engine caused the change itself. A recording of the engine's inputs may begin after the slashing.
+        // Without this action among the inputs, a replay would run with the brake released.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -193,7 +193,8 @@ impl Lifecycle {
         }
     }
 
-    /// Finds out which lock each peer runs, and reports a peer whose lock has differed for longer than a switch takes.
+    /// Compares each peer's lock with this node's lock. The locks may differ briefly, while the nodes restart with a new lock. A peer whose
+    /// lock differs for longer is listed in `findings.other_locks`.
     fn compare_locks(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let current_slot = self.spec.slot_at_ns(facts.now.0);
         let me = self.me;
@@ -226,28 +227,30 @@ impl Lifecycle {
         }
     }
 
-    /// Stops the engine from signing while more than f peers announce key shares that this node does not know. Lets it resume afterwards.
+    /// Stops the engine from signing while more than f peers announce unknown key shares, and lets it resume afterwards.
     ///
-    /// A proof may then arrive that this node's shares expire. The ledger stores the expiry a little later. The engine stays stopped until
-    /// the ledger has done so, because expired shares could otherwise sign in between.
+    /// While the engine is stopped, a proof may arrive that this node's shares expire. In that case, the engine stays stopped until the
+    /// ledger has stored the expiry. Otherwise expired shares could sign in between.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.ends.last_epoch().is_some();
+        // The ledger stores the expiry as a promise to sign nothing after that epoch.
         let is_expiry_stored = facts.disk.promised.is_some();
         let must_stay_stopped = self.is_engine_stopped && is_expiry_proven && !is_expiry_stored;
         let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
         if must_stop != self.is_engine_stopped {
             self.is_engine_stopped = must_stop;
-            // The engine stops on `true`, and resumes on `false`.
+            // This action stops the engine if `must_stop` is true, and resumes it otherwise.
             step.actions.push(Action::PassContradiction(must_stop));
         }
     }
 
-    /// After a restore, tells the engine which peers' attestations are no evidence that the restored key shares are valid.
+    /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
+    /// key shares.
     ///
-    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have set an
-    /// expiry epoch for these shares. The peers attest until that epoch, and then their ledgers stop them. The restored ledger lacks the
-    /// expiry, so this node would go on signing. Therefore a peer is *doubted* if its ledger may have an expiry.
+    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have made
+    /// the peers' ledgers *promise* to stop at an expiry epoch. The restored ledger lacks that promise, so this node would sign beyond the
+    /// expiry. Therefore a peer is doubted if its ledger may have an expiry.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -272,7 +275,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // These peers report that their ledgers have stored a last epoch for the key shares.
+        // A ceremony has made these peers' ledgers promise to sign nothing after a last epoch. That ceremony may have replaced the shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -289,7 +292,8 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Reports the key shares as replaced once more than f peers have announced other shares for `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Tells the operator that the key shares were replaced, if more than f peers announce the hash of unknown shares. The finding is made
+    /// only after this state has lasted for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // Each of these two findings means that more than f peers announce other shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -303,7 +307,8 @@ impl Lifecycle {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
-    /// Deletes outdated *parcels* and requests new ones. A parcel is an encrypted copy of key shares, which the peers store.
+    /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
+    /// store.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
         // While the next lock is unreadable, the peers' parcels for that lock would look outdated and be deleted.
         if is_next_lock_unreadable(facts.disk) {
@@ -312,9 +317,9 @@ impl Lifecycle {
         let Disk { node_state, parcels, .. } = facts.disk;
         let next_lock = facts.disk.next.as_ref().map(|next| &next.lock);
         let next_summary = next_lock.map(|lock| &lock.summary);
-        let are_all_kept =
+        let are_all_still_needed =
             parcels.iter().all(|label| label.is_kept(parcels, &self.present.summary, next_summary));
-        if !are_all_kept {
+        if !are_all_still_needed {
             step.actions.push(Action::SweepParcels);
         }
         // A recovered lock may lack keystores until the switch, so there is nothing to seal yet.
@@ -326,9 +331,10 @@ impl Lifecycle {
         }
     }
 
-    /// Requests a new parcel with this lock's key shares, unless the existing parcel is encrypted for the right backups.
+    /// Emits the action that makes a *parcel*, an encrypted copy of this lock's key shares, unless the existing parcel is up to date.
     ///
-    /// A backup holds the secret that decrypts its parcels. So a parcel is also replaced when the operator has discarded such a backup.
+    /// A parcel is encrypted for the node's backups, each of which holds a secret key. So a parcel becomes outdated when that list of
+    /// backups changes, for example because the operator discards a backup.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
@@ -345,15 +351,19 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes a restored node's recovery secret once the restore is complete and a threshold of nodes run this node's lock.
+    /// Deletes the secret with which a restored node decrypts its peers' copies of its key shares. The secret stays until the restore is
+    /// complete, and a threshold of nodes run this node's lock.
     fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
         // This node runs the lock too.
         let nodes_with_same_lock = peers_with_same_lock + 1;
         let Disk { node_state, has_secret, .. } = facts.disk;
-        let is_lock_current = node_state.phase == Phase::Settled && facts.ends.end().is_none();
-        let is_restore_complete = is_lock_current && !node_state.is_restored();
+        let is_lock_replaced = facts.ends.end().is_some();
+        let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
+        // A node counts as restored only until its safety checks have passed.
+        let are_checks_pending = node_state.is_restored();
+        let is_restore_complete = is_lock_current && !are_checks_pending;
         if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
             step.actions.push(Action::Keys(KeyAction::ForgetSecret));
         }
@@ -367,10 +377,11 @@ impl Lifecycle {
             return;
         }
         let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
-        let now = self.epoch(facts);
-        let describe_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
-            let has_recent_attestation =
-                operator.attested_in.is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= now.0);
+        let current_epoch = self.epoch(facts);
+        let state_of_new_shares = |(&peer, operator): (&PeerIndex, &Operator)| {
+            let has_recent_attestation = operator
+                .attested_in
+                .is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= current_epoch.0);
             let is_me = peer == self.me;
             let lock = if is_me { PeerLock::Same } else { self.classify_peer_lock(operator, facts) };
             let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
@@ -378,15 +389,15 @@ impl Lifecycle {
             let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
             (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
-        let holders = facts.operators.iter().map(describe_holder).collect();
-        let retention = Retention::judge(&holders, latest_last_epoch, now);
+        let holders = facts.operators.iter().map(state_of_new_shares).collect();
+        let retention = Retention::judge(&holders, latest_last_epoch, current_epoch);
         if retention == Retention::Delete {
             step.actions.push(Action::Keys(KeyAction::DeleteFormer));
         }
         step.findings.retention = Some(retention);
     }
 
-    /// Switches to the next lock once the lock is verified and the time for the switch has come.
+    /// Restarts the node with the next lock (the *switch*), once that lock is verified and the time has come.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
@@ -397,8 +408,8 @@ impl Lifecycle {
             self.prepare_handover(next, last_epoch, facts, step);
             self.poll_last_duties(last_epoch, facts, step)
         } else if is_recovered && facts.disk.is_ceremony_over {
-            // The lock only adds validators, and comes from a backup or a parcel. No peer needs this node for the ceremony any more. The
-            // peers switched long ago, so this node's restart cannot coincide with theirs.
+            // The lock only adds validators, and no peer needs this node for the ceremony any more. Nodes normally take turns to restart.
+            // But this lock was recovered after a restore, so the peers restarted long ago, and this node need not wait.
             true
         } else {
             self.schedule_added_validators(next, facts, step)
@@ -408,9 +419,10 @@ impl Lifecycle {
         }
     }
 
-    /// Prepares the switch to new key shares, which take over after `last_epoch`. The pending exits are signed again with the new shares.
+    /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// If the new lock has a lower threshold, these exits are given up instead. Fewer operators than before could otherwise complete them.
+    /// The pending exits are *carried* over: the new shares sign them again. But a lower threshold would let fewer operators complete these
+    /// exits. So if the new lock lowers the threshold, the exits are given up.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -427,8 +439,8 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the duties of the last slot of `last_epoch` are done. If they are not, schedules a step for the time when they will
-    /// be.
+    /// Returns whether the time for the last duties of `last_epoch` has passed. If not, sets `step.wake`, so that the lifecycle runs again
+    /// at that time.
     fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
@@ -450,14 +462,15 @@ impl Lifecycle {
             return false;
         }
         let mut turn = self.turn.unwrap_or(Turn { slot: next_own_slot, postponements: 0, has_asked: false });
-        let is_due = next.is_verified && self.wait_for_turn(&mut turn, next_own_slot, facts, step);
+        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, facts, step);
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
     }
 
-    /// Restarts the node if it has to enter or leave its sandbox. Each node has its own slots for a restart, so that the others keep
-    /// signing.
+    /// Restarts the node if it has to enter or leave its sandbox.
+    ///
+    /// The nodes restart in different slots, so that the others keep signing. A node postpones its restart while too few peers can sign.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
         if !facts.disk.needs_restart {
             self.restart = None;
@@ -473,22 +486,23 @@ impl Lifecycle {
             first_turn.postponements = MAX_POSTPONEMENTS;
         }
         let mut turn = self.restart.unwrap_or(first_turn);
-        if self.wait_for_turn(&mut turn, next_own_slot, facts, step) {
+        let is_due = self.poll_turn(&mut turn, next_own_slot, facts, step);
+        if is_due {
             step.actions.push(Action::Restart);
         }
         step.findings.waiting = Some(Waiting::Restart(turn.slot));
         self.restart = Some(turn);
     }
 
-    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, sets `step.wake` to the time of the
-    /// next check.
+    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, `poll_deadline` sets `step.wake` to
+    /// the time of the next check.
     ///
     /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
-    fn wait_for_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
+    fn poll_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
         if !poll_deadline(self.spec.slot_start_ns(turn.slot), facts, step) {
             return false;
         }
-        // The peers are asked again whether they can sign, because their last reports may be too old to decide on a restart.
+        // The decision below needs fresh reports. So the peers are asked, once per turn, whether they can sign.
         if !turn.has_asked {
             turn.has_asked = true;
             step.actions.push(Action::AskPeers);
@@ -537,15 +551,15 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the key shares that a peer announces, if they differ from this node's shares.
+/// Returns the hash of the key shares that a peer announces, if they differ from this node's shares.
 ///
-/// After `phalanx edit`, a peer may run two nodes: the old node, and a second node with new shares. If this node has taken part in that
-/// change, the second node's shares are expected, and so are ignored.
+/// `other_shares` comes from the peer's main node. After `phalanx edit`, the peer may also run a second node, which announces the new
+/// shares as `second_shares`. These count only if this node has missed that change.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
     }
-    // Taking part in the change stores an expiry epoch for the old shares in a node's ledger.
+    // The ledger of each participant promises an expiry epoch for the old shares. So a promise shows who took part in the change.
     let has_peer_stored_expiry = peer.has_promised;
     let have_we_stored_expiry = disk.promised.is_some();
     let have_we_missed_change = has_peer_stored_expiry && !have_we_stored_expiry;
@@ -562,7 +576,7 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the node's next key shares take over, if the node has such shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The epoch has to come from the operators' reports, or else from the ledger.
+        // The operators' reports name the same epoch. So does the ledger, which has promised to sign nothing after it.
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch

@@ -112,8 +112,11 @@ impl UnusedShares {
     /// Decides whether a node that starts `now` may skip the rollback check. If so, returns the time since which the node counts as
     /// running. Returns `None` if the first slot of the shares is already over.
     ///
-    /// No process has run with these shares, so the node cannot have forgotten a signature or a consensus message. The caller must first
-    /// record durably that the shares are in use. Otherwise a later start would make the same assumption.
+    /// An `UnusedShares` exists only for shares that no process has used. So the node cannot have forgotten a signature or a consensus
+    /// message.
+    ///
+    /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
+    /// too.
     pub fn trusted_since(self, now: Time, spec: &Spec) -> Option<Time> {
         let begin = spec.slot_start_ns(spec.first_slot(self.first_epoch));
         let end_of_first_slot = begin.saturating_add(spec.slot_duration_ns());
@@ -134,9 +137,8 @@ impl NodeState {
             Markers { is_after_charon: true, .. } => History::AfterCharon,
             _ => History::Own,
         };
-        // The marker file `keys-watched` exists while the doppelganger check is still watching the chain.
-        let is_check_finished = !markers.are_keys_watched;
-        let wait = if is_check_finished {
+        // The node waits while a doppelganger check is under way. The marker file `keys-watched` exists for that time.
+        let wait = if !markers.are_keys_watched {
             None
         } else if history == History::Restored {
             Some(Wait::RestoredShares)
@@ -175,7 +177,7 @@ impl NodeState {
         self.left == Some(lock_hash)
     }
 
-    /// Returns the shares of this lock, if no process has used them yet.
+    /// If no process has used this lock's key shares yet, returns an [`UnusedShares`] with their first epoch.
     pub fn unused_shares(self, lock_hash: Root) -> Option<UnusedShares> {
         let (unused_lock, last_old_epoch) = self.unused?;
         if unused_lock != lock_hash {
@@ -184,8 +186,8 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped. Only a ledger that the node has kept itself qualifies. A restored ledger, or a ledger
-    /// that follows Charon, is known to lack signatures.
+    /// Whether the rollback check may be skipped. Only a ledger that the node has kept all along qualifies. A ledger is known to lack
+    /// signatures if it was restored, or was created when the node took over from Charon.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
@@ -197,13 +199,17 @@ impl NodeState {
         if epochs == 0 {
             return Watch::Skipped;
         }
-        // `wait` holds the reason for a check that an earlier start has begun.
+        // `self.wait` is set if an earlier start began a doppelganger check and did not finish it.
         let has_unfinished_check = self.wait.is_some();
         if has_unfinished_check {
             return Watch::GoesOn;
         }
         // New shares come from a change of the running cluster. The check would only find the cluster's own attestations.
-        if has_new_shares { Watch::Needless } else { Watch::IfKeysWereSplit }
+        if has_new_shares {
+            return Watch::Needless;
+        }
+        // If the shares were split from existing keys, another client may still sign with the whole keys.
+        Watch::IfKeysWereSplit
     }
 }
 

@@ -47,23 +47,25 @@ impl Generation {
         }
     }
 
-    /// Whether a node with the `present` lock may switch to this lock. `last_epoch` is the proven last epoch of the present key shares.
+    /// Whether a node with the `present` lock may switch to this lock. `last_epoch` is `Some` if the operators' reports prove that the
+    /// present key shares expire after that epoch.
     pub fn replaces(&self, present: &Generation, last_epoch: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // This lock keeps the present key shares, and can only add validators. If these shares expire, the lock expires with them.
-            return self.validators > present.validators && last_epoch.is_none();
+            // This lock keeps the present key shares, so it is useful only if it adds validators and these shares do not expire.
+            let do_shares_expire = last_epoch.is_some();
+            return self.validators > present.validators && !do_shares_expire;
         }
         // Key shares take over after their `last_old_epoch`, where `None` sorts before every epoch. Shares that took over later are newer.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The two sets of shares must not both sign in one epoch. Without a proven last epoch, there is nothing to compare.
-        let take_over_after_present_shares = last_epoch.is_none() || self.last_old_epoch >= last_epoch;
-        self.validators >= present.validators && are_shares_newer && take_over_after_present_shares
+        // The two sets of shares must not both sign in one epoch. That can be checked only if `last_epoch` is known.
+        let is_free_of_overlap = last_epoch.is_none() || self.last_old_epoch >= last_epoch;
+        self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
     /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
     /// Returns the [`Generation`] of the chosen parcel, or `None` if the node needs no parcel.
     ///
-    /// `self` describes the restored lock. `ends` has the node's proofs that this lock was replaced, if there are any.
+    /// `self` describes the restored lock. `ends` tells whether a change has provably replaced that lock.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
@@ -73,7 +75,8 @@ impl Generation {
         let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
         let proven_change = ends.end();
         if proven_change.is_none() {
-            // Without a proof, the cluster may have abandoned the parcel's change, and may still sign with the restored shares.
+            // A newer parcel alone proves nothing. The cluster may have abandoned the ceremony that made these shares, and may still sign
+            // with the restored shares.
             if newest.is_some() {
                 return Err("it has a parcel, but no proof that the cluster has changed");
             }
@@ -116,13 +119,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the public keys for which to encrypt the parcel of `lock`. Each key belongs to one backup, which holds its secret key.
+    /// Returns the public keys for which to encrypt the parcel with the key shares of `lock`. Each key belongs to one backup, which can
+    /// then decrypt the parcel.
     ///
-    /// Normally only backups of other locks are included, because a backup of `lock` already has these key shares. That backup protects the
-    /// shares with the keystores' passphrase, and a parcel would let a thief of the backup bypass the passphrase.
+    /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
+    /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// An old parcel (`has_parcel`) may remain after the operator has discarded all backups of other locks. Whoever finds a discarded
-    /// backup could open that parcel, so a new parcel has to overwrite it. In this case, the keys of the remaining backups are returned.
+    /// There is one exception: an old parcel exists (`has_parcel`), and the operator has discarded all backups of other locks. Whoever
+    /// finds a discarded backup could open the old parcel. A new parcel has to overwrite it, so the backups of `lock` are used after all.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
@@ -158,10 +162,11 @@ pub struct Label {
 }
 
 impl Label {
-    /// Whether a node with the `present` and `next` locks keeps this parcel. `all` lists every parcel that the node stores.
+    /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks, and `all` has the labels of all
+    /// its parcels.
     ///
-    /// A parcel of a former lock stays while its sender is still an operator, and has sent no parcel of the present lock. If the new shares
-    /// get lost in that time, the former shares may be the only way to recover the keys.
+    /// A parcel of a former lock is kept until its sender leaves the cluster, or sends a parcel of the present lock. Until then, the
+    /// sender's present shares may get lost, and the former shares may be the only way to recover the keys.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         self.is_of(present)

@@ -69,12 +69,13 @@ pub enum FirstUse {
 }
 
 impl FirstUse {
-    /// Decides whether a node that starts `now` with unused key shares waits or begins.
+    /// Decides whether a node that starts `now` may begin to use its new key shares, or has to wait until the cluster switches to them.
     pub fn at(shares: UnusedShares, now: Time, spec: &Spec) -> FirstUse {
         let moment = shares.switch_time(spec);
         if now < moment {
             return FirstUse::WaitUntil(moment);
         }
+        // A node that starts in time for the shares' first slot is trusted, and skips the rollback check.
         FirstUse::Begin { trusted_since: shares.trusted_since(now, spec) }
     }
 }
@@ -105,20 +106,17 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Decides whether a start runs the rollback check and the doppelganger check.
+    /// Decides which checks a start runs. A node that trusts its ledger skips the rollback check. `watch` is the decision about the
+    /// doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =
             circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
-        // A ledger that is known to lack signatures always gets the rollback check.
-        let skips_rollback_check = is_ledger_presumed_complete && node_state.can_trust_ledger();
-        let doppelganger_check =
-            node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
-        Precautions {
-            trusts_ledger: skips_rollback_check,
-            watch: doppelganger_check,
-            is_restored: node_state.is_restored(),
-        }
+        // `can_trust_ledger` is false after a restore or a takeover from Charon. Such a ledger lacks signatures, so it always gets the
+        // rollback check.
+        let trusts_ledger = is_ledger_presumed_complete && node_state.can_trust_ledger();
+        let watch = node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
+        Precautions { trusts_ledger, watch, is_restored: node_state.is_restored() }
     }
 }
 

@@ -15,10 +15,10 @@ const CEREMONY_WAIT_EPOCHS: u64 = 10;
 /// would block a change for ever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// Whether the new key shares sign the operator's pending partial exits again.
+/// Whether pending exits are carried over to the new key shares. To carry an exit over, the node signs it again with the new shares.
 ///
-/// Exits are not carried over to a lower threshold. An operator signed its exit expecting that the old threshold of operators must agree.
-/// The new signatures could complete the exit with fewer operators.
+/// The operator signed each exit expecting that `threshold_before` operators must agree. A lower threshold would let fewer operators
+/// complete the exit. So in that case, nothing is carried over.
 pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }

@@ -139,8 +139,9 @@ impl RollbackCheck {
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// When this node restarts, its peers resend only their latest signatures. That fills a gap of up to `max_downtime_ns`. After such a
-    /// short downtime, this node counts as having recorded signatures without a break.
+    /// This node has missed the signatures that were sent while it was down. But peers resend their latest signatures, which include
+    /// everything from a downtime of up to `max_downtime_ns`. After such a short downtime, this node therefore counts as having recorded
+    /// without a break.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -167,10 +168,10 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two times from a peer's reply. The peer has seen all signatures that this node made after both times.
+    /// Stores from when on a peer has seen all signatures of this node. That is the later of two times in the peer's reply:
     ///
-    /// - `peer_recording_since` is when the peer began to record signatures.
-    /// - `linked_since` is when the last gap in this node's messages to the peer ended.
+    /// - `peer_recording_since`: when the peer began to record signatures.
+    /// - `linked_since`: when this node's messages began to reach the peer without a gap.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -193,7 +194,8 @@ impl RollbackCheck {
 
     /// Stores a peer's claim: the highest signatures that the peer has seen from this node.
     ///
-    /// `limit` is the highest epoch and slot that this node can have signed. Returns true if the claim exceeds that limit.
+    /// `limit` is the highest epoch and slot that this node can have signed. A higher claim is false, and is capped at `limit` before it is
+    /// stored. Returns true if the claim had to be capped.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -240,19 +242,24 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // The reply says since when the peer's messages have arrived without a gap. If none have been arriving, that time is now.
+        // `linked_since` is the start of the current period in which the peer's messages have arrived without a gap. After a silence, that
+        // period starts now.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let second_process = self.duplicates.other_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
             seen: if asks_for_watermarks { Some(watermarks()) } else { None },
+            // The time at which this node began to record its peers' signatures.
             since: Some(self.recording_since),
             linked_since: Some(linked_since),
             duplicate: second_process,
         }
     }
 
-    /// Returns the query for a peer.
+    /// Returns the periodic query for a peer.
+    ///
+    /// `echo` repeats the timestamp of the peer's last reply, which lets the peer notice if this node runs twice. `asks` requests the
+    /// highest signatures that the peer has seen from this node, unless the peer has already reported them.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -261,15 +268,15 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp `at` of a peer's reply. The next query repeats `at`, and so proves to the peer that this process was running at
-    /// that time.
+    /// Stores the timestamp of a peer's reply. `at` is by the peer's clock, and the next query repeats it. That shows the peer that this
+    /// process has received the reply, and so was running at that time.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }
 
     /// Returns true if it is time to query the peers, and then schedules the next query.
     ///
-    /// Queries go out twice a slot. While this node may sign no attestation or block, they go out twelve times a slot.
+    /// Queries go out twice a slot. While the rollback check blocks all attestations and blocks, they go out twelve times a slot.
     pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -288,17 +295,18 @@ impl RollbackCheck {
         has_changed
     }
 
-    /// Checks whether these attestations or blocks may be signed. Fails with [`Reason::LedgerUnwitnessed`] if one of them could conflict
-    /// with a signature that the ledger has lost.
+    /// Checks whether these attestations or blocks may be signed. There are two reasons to refuse:
     ///
-    /// An attestation with an early source could surround a lost attestation, and so has to wait for a later justified checkpoint. The call
-    /// records in `awaits_justification` whether that is the case, so that the node's status can show it.
+    /// - [`Reason::RunTwice`]: an older process of this node is running.
+    /// - [`Reason::LedgerUnwitnessed`]: an item could conflict with a signature that the ledger has lost.
     pub(crate) fn check_signing(&mut self, items: &[Item]) -> Result<(), Reason> {
         if self.own_duplicates.forbids_signing() {
             return Err(Reason::RunTwice);
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
+        // An attestation with an early source could surround a lost attestation. It has to wait until the chain justifies a later
+        // checkpoint. This wait is recorded, so that the node's status can show it.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }
@@ -308,7 +316,8 @@ impl RollbackCheck {
         Ok(())
     }
 
-    /// Returns why attestations of `epoch` may not be signed, or `None` if they may.
+    /// Returns why attestations of `epoch` must not be signed, or `None` if they may be. [`Reason::LedgerUnwitnessed`] means that they
+    /// could conflict with a signature that the ledger has lost.
     pub(crate) fn withholding_reason(&self, epoch: Epoch) -> Option<Reason> {
         if self.own_duplicates.forbids_signing() {
             return Some(Reason::RunTwice);
@@ -317,6 +326,7 @@ impl RollbackCheck {
             Clearance::Nothing => true,
             Clearance::Above(lost_signatures, _) => {
                 let could_be_double_vote = epoch <= lost_signatures.last_target();
+                // Until the chain justifies a later epoch, a new attestation has an early source, and could surround a lost one.
                 let could_be_surround_vote = self.awaits_justification;
                 could_be_double_vote || could_be_surround_vote
             }

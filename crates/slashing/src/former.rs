@@ -15,8 +15,10 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns the bound on what a node can have signed by the slot `present`. A cluster decides at most one slot ahead, so the bound is
-    /// the slot after `present`. The highest epochs follow from that slot.
+    /// Returns the upper bound on what a node can have signed by the slot `present`.
+    ///
+    /// A cluster decides at most one slot ahead. So the highest block is in the slot after `present`, and the highest target is that slot's
+    /// epoch.
     ///
     /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
@@ -33,9 +35,10 @@ impl FormerSignatures {
         Epoch(self.slot.0 / self.slots_per_epoch)
     }
 
-    /// Returns the earliest source epoch with which a new attestation cannot surround an attestation of an earlier process.
+    /// Returns the lowest source epoch that is safe for a new attestation. With a lower source, the new attestation could surround an old
+    /// one.
     pub fn first_source(&self) -> Epoch {
-        // An earlier attestation's source is at most one below the last target. Surrounding that attestation takes a still lower source.
+        // A source is below its target, so no old attestation has a source above `last_target - 1`.
         Epoch(self.last_target().0.saturating_sub(1))
     }
 
@@ -43,13 +46,15 @@ impl FormerSignatures {
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
+                // A higher target rules out a double vote. `first_source` is the highest source that an old attestation can have, so a
+                // source at or above it rules out a surround vote.
                 target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),
         }
     }
 
-    /// Returns the floor that the ledger should store in the slot `present`. The ledger refuses to sign at or below its floor.
+    /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses to sign at or below its floor.
     ///
     /// The floor includes [`last_target`](Self::last_target) once that epoch is over, and [`last_slot`](Self::last_slot) once that slot is
     /// over. So the floor never refuses a duty that is still current.

@@ -65,8 +65,8 @@ impl History {
         if vote.source > vote.target {
             return Err(Refusal::SourceAfterTarget { source_epoch: vote.source, target_epoch: vote.target });
         }
-        // Conflicts are checked before repeats. After an import, an attestation can be both recorded and in conflict with another
-        // record. That attestation may never have been signed, so signing it now could get the validator slashed.
+        // Conflicts are checked before repeats. The ledger records an attestation before it is signed, so the signature might not exist
+        // yet. If an import has since added a conflicting record, signing the attestation now could get the validator slashed.
         for earlier in &self.votes {
             if *earlier != vote {
                 earlier.check_not_slashable_with(&vote)?;
@@ -143,8 +143,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // Several records with these epochs have different signing roots, so none of their messages may be signed again. If one record
-            // stayed, a request for its message would pass as a harmless repeat. So all of them are pruned together.
+            // There may be more records with these epochs but other signing roots. Such records block each other. If only one stayed, its
+            // message would pass as a harmless repeat. So they are all pruned together.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -154,14 +154,15 @@ impl History {
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
-            // Several records of this slot have different signing roots, so none of their blocks may be signed again. If one record stayed,
-            // a request for its block would pass as a harmless repeat. So all of them are pruned together.
+            // There may be more records with this slot but other signing roots. Such records block each other. If only one stayed, its
+            // block would pass as a harmless repeat. So they are all pruned together.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }
     }
 
-    /// Raises the floor, and never lowers it. A message that is still recorded in full can be signed again even below the floor.
+    /// Raises the floor, and never lowers it. The floor refuses only new messages. A message whose record and signing root are still kept
+    /// can be signed again.
     pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
         let current = Watermark::from(self.floor);
         let raised = current.raised_to(at_least.into());
@@ -197,8 +198,9 @@ impl History {
         votes.chain(blocks)
     }
 
-    /// Returns the slashing condition that `record` breaks together with a retained record, if any. The floor is ignored. Two records with
-    /// equal epochs or slots count as different messages, whatever their signing roots.
+    /// Checks `record` against each retained record, and returns the first slashing condition that is broken. The floor is ignored.
+    ///
+    /// Signing roots are not compared, so even an identical record counts as a conflict.
     pub(crate) fn conflict(&self, record: &Record) -> Option<Refusal> {
         self.conflict_with(record, |_| true)
     }

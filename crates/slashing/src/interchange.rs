@@ -86,8 +86,8 @@ impl Interchange {
         Ok(interchange)
     }
 
-    /// Merges several interchange files into a file that lists each key once, and forbids whatever any of the inputs forbids. A genesis
-    /// validators root of zero matches any network.
+    /// Merges several interchange files into one. The result lists each key once, with the records from all inputs. A genesis validators
+    /// root of zero matches any network.
     ///
     /// # Errors
     /// [`Error::SeveralNetworks`] if the files are for different networks.

@@ -110,10 +110,10 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// Restores the watermarks of other processes' signatures after this process has reopened the store.
+    /// Makes this ledger continue a closed ledger of the same process, after the store was reopened.
     ///
-    /// A freshly opened ledger attributes all stored records to other processes. That is wrong for the records that this process wrote
-    /// before the reopening. `inherited` comes from the closed ledger, and corrects that.
+    /// A freshly opened ledger assumes that other processes wrote all stored records. But this process wrote some of them before the
+    /// reopening. So that assumption is replaced by `inherited`, the closed ledger's watermarks of what other processes have signed.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
@@ -147,11 +147,11 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Replaces the set of slashed validators, for which nothing is permitted. The set is kept only in memory, so a beacon node's wrong
-    /// response counts only until the next response.
+    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. Each call replaces the whole set, and the set is not stored.
+    /// So a beacon node's wrong response counts only until its next response.
     ///
-    /// [`check`](Ledger::check) ignores the set. One consensus value serves all validators of a duty, and a node votes only for values that
-    /// pass `check`. If `check` refused a slashed validator, the other validators would miss the duty too.
+    /// [`check`](Ledger::check) does not refuse these validators. A node votes only for consensus values that pass `check`, and one value
+    /// serves all validators of a duty. Refusing a slashed validator there would make the others miss the duty too.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
@@ -275,15 +275,15 @@ impl<S: Store> Ledger<S> {
     }
 
     /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has the
-    /// highest signatures that peers have seen, without those that this process has sent. Unknown validators are ignored.
+    /// highest such signatures, as peers report them. Unknown validators are ignored.
     ///
-    /// Returns two groups of validators, in this order. [`Behind::is_certain`] tells them apart.
+    /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result has two groups of
+    /// validators, in this order. [`Behind::is_certain`] is true only for the first group.
     ///
-    /// - *Certainly behind*: `seen` is above everything that the ledger knows of other processes. The validator's floor is raised. Messages
-    ///   that this process has permitted at or below `seen` may conflict with the other process's signatures. The ledger never permits them
-    ///   again, and the caller must stop using their permits.
-    /// - *Possibly behind*: `seen` shows nothing new, but an earlier call may have raised the target epoch without its source epoch.
-    ///   Nothing is written for these validators.
+    /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
+    ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
+    /// - *Possibly behind*: `seen` is not higher, but the ledger's source epoch may be too low. Nothing is written. The caller should check
+    ///   whether any peer reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -320,21 +320,21 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which another process has signed something that the ledger does not know. `seen` has the highest
-    /// signatures of other processes, as peers report them.
+    /// Returns the validators for which the ledger lacks a signature of another process, whether earlier or still running. `seen` has the
+    /// highest such signatures, as peers report them.
     ///
-    /// [`behind`](Ledger::behind) compares `seen` with all records. This function leaves out the records of this process, because a newer
-    /// record would hide that the other process's signature is missing.
+    /// Only the highest epochs and slots are compared, so a newer record of this process would hide a missing signature. Unlike
+    /// [`behind`](Ledger::behind), this function therefore leaves out this process's records.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_certain).collect()
     }
 
-    /// Returns one comparison for each known validator in `seen`, even if the validator is up to date. [`Behind::is_certain`] tells whether
-    /// the ledger lacks a signature.
+    /// Pairs the highest signatures of other processes (`seen`) with the ledger's [`Inherited`] watermarks. These watermarks leave out this
+    /// process's records, which could hide a missing signature.
     ///
-    /// [`Behind::ledger`] is set to the *inherited* watermark, which leaves out this process's records. A newer record of this process
-    /// would lift the watermark above `seen`, and so hide a missing signature.
+    /// Every known validator in `seen` gets a [`Behind`], even if the ledger is up to date. The ledger lacks a signature only where
+    /// [`Behind::is_certain`] is true.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -346,8 +346,8 @@ impl<S: Store> Ledger<S> {
         for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
             let comparison = Behind { key, ledger: history.watermark(), seen: watermark };
-            let is_seen_above_ledger = comparison.is_certain();
-            if is_seen_above_ledger {
+            // The validator is certainly behind if `seen` has a higher source, target or slot than the ledger.
+            if comparison.is_certain() {
                 behind.push(comparison);
             }
         }
@@ -378,7 +378,8 @@ impl<S: Store> Ledger<S> {
         self.store
     }
 
-    /// Checks one item against its duty, the handover, the current slot and the validator's history.
+    /// Checks one item against its duty, two time limits, and the validator's history. The limits are the key shares' last epoch
+    /// (`handover`), and the current slot (`present`).
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
@@ -422,14 +423,15 @@ impl<S: Store> Ledger<S> {
 
 /// Whether this process has permitted the recorded `message`, and another process may have signed for the same target or slot.
 ///
-/// `validator.ledger` must be the watermark that this process has [inherited](Inherited) from other processes.
-fn may_conflict_with_other_process(message: Signable, validator: &Behind) -> bool {
-    let inherited = validator.ledger;
+/// `comparison` comes from `compare_with_inherited`. Its field `ledger` is the [inherited](Inherited) watermark, and `seen` is what peers
+/// have seen of the other process.
+fn may_conflict_with_other_process(message: Signable, comparison: &Behind) -> bool {
+    let inherited = comparison.ledger;
     // Only this process can have recorded a message above the inherited watermark.
     let was_permitted_here = inherited.is_below(message);
-    // The other process may have signed any target or slot up to the highest that the peers have seen.
-    let is_above_other_process = validator.seen.is_below(message);
-    was_permitted_here && !is_above_other_process
+    // The other process may have signed any target or slot up to `seen`. So the message is safe only if `seen` is below it.
+    let is_safe = comparison.seen.is_below(message);
+    was_permitted_here && !is_safe
 }
 
 /// Whether the watermark's source epoch is more than one epoch before its target epoch.

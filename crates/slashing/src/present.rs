@@ -22,14 +22,19 @@ impl Present {
     /// is allowed because the peers' clocks may be slightly ahead.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
         let next_slot = Slot(self.slot.0.saturating_add(1));
-        let (is_too_far_ahead, slot) = match what {
+        // The refusal names a slot. For an attestation, that is the first slot of the target epoch.
+        let (is_too_far_ahead, slot_to_report) = match what {
             Signable::Attestation { target, .. } => {
                 let epoch_of_next_slot = Epoch(next_slot.0 / self.slots_per_epoch);
                 (target > epoch_of_next_slot, self.first_slot(target))
             }
             Signable::Block { slot } => (slot > next_slot, slot),
         };
-        if is_too_far_ahead { Err(Refusal::BeyondPresent { slot, present: self.slot }) } else { Ok(()) }
+        if is_too_far_ahead {
+            Err(Refusal::BeyondPresent { slot: slot_to_report, present: self.slot })
+        } else {
+            Ok(())
+        }
     }
 
     fn first_slot(self, epoch: Epoch) -> Slot {

@@ -68,9 +68,9 @@ pub struct Behind {
 }
 
 impl Behind {
-    /// Whether the ledger certainly lacks a signature. That is so if the source, the target or the slot in `seen` is higher than in the
-    /// ledger.
+    /// Whether it is certain that the ledger is behind: `seen` has a higher source, target or slot than the ledger.
     pub fn is_certain(&self) -> bool {
+        // Raising the ledger's watermark changes it only if some part of `seen` is higher.
         let highest_of_both = self.ledger.raised_to(self.seen);
         highest_of_both != self.ledger
     }
@@ -79,7 +79,7 @@ impl Behind {
 impl Watermark {
     /// Returns the higher source, the higher target and the higher slot of the two watermarks.
     pub fn raised_to(self, other: Watermark) -> Watermark {
-        Watermark { vote: higher_vote(self.vote, other.vote), block: self.block.max(other.block) }
+        Watermark { vote: highest_epochs(self.vote, other.vote), block: self.block.max(other.block) }
     }
 
     /// Whether this watermark is below `what`, comparing an attestation by its target and a block by its slot.
@@ -138,7 +138,8 @@ impl Watermark {
     }
 }
 
-fn higher_vote(
+/// Returns the higher source and the higher target. The two may come from different arguments.
+fn highest_epochs(
     one: Option<AttestationEpochs>,
     other: Option<AttestationEpochs>,
 ) -> Option<AttestationEpochs> {
@@ -146,6 +147,6 @@ fn higher_vote(
         (Some(a), Some(b)) => {
             Some(AttestationEpochs { source: a.source.max(b.source), target: a.target.max(b.target) })
         }
-        (mark, None) | (None, mark) => mark,
+        (only, None) | (None, only) => only,
     }
 }

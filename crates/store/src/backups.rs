@@ -14,14 +14,17 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 const RESTORED_TEXT: &str =
     "This node was restored from a backup. It deletes this file when it has made sure that it may sign.\n";
 
-/// Notes that a backup of the lock `lock_hash` exists. `with_shares` lists the locks for which the backup has all of the node's key shares.
+/// Notes that a backup was made while the node had the lock `lock_hash`.
+///
+/// `with_shares` lists the locks whose key shares are completely in the backup. During a change, that can be both the present and the next
+/// lock.
 ///
 /// # Errors
 /// A note cannot be written.
 pub fn note_backup(data: &DataDirectory, lock_hash: Root, with_shares: &[Root]) -> Result<(), Error> {
     let write = |name, hashes: &[Root]| {
         let lines: Vec<String> = hashes.iter().map(|hash| format!("{hash}\n")).collect();
-        // The file is readable by all, because the backup may be made by another user than the node's.
+        // The backup command and the node may run as different users, so the file is readable by all.
         directory::replace_file(&data.path(name), lines.concat().as_bytes(), 0o644)
     };
     write(names::BACKED_UP_SHARES, with_shares)?;
@@ -45,7 +48,8 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // No backup is known to have all key shares. In that case the reminder depends only on which lock the latest backup has.
+    // A backup can be made without keystores, for example if a remote signer has the shares. So a backup of the present lock is enough to
+    // end the reminder.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -81,7 +85,9 @@ pub fn mark_restored(data: &DataDirectory) -> Result<(), Error> {
     directory::replace_file(&data.path(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
 }
 
-/// Deletes the markers of a restored node. Errors are ignored, because a leftover marker only makes the next start more cautious.
+/// Deletes two files: the marker of a restored node, and the operator's confirmation of the restored key shares.
+///
+/// Errors are ignored. A leftover marker only makes the next start more cautious, and a leftover confirmation expires after a day.
 pub fn remove_restored_marker(data: &DataDirectory) {
     let _ = fs::remove_file(data.path(names::RESTORED));
     let _ = fs::remove_file(data.path(names::SHARES_CONFIRMED));
@@ -96,7 +102,7 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// Returns the time at which the operator confirmed the key shares of this lock, in Unix seconds.
+/// Returns when the operator confirmed that this lock's restored key shares have not expired, in Unix seconds.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
     let text = String::from_utf8(note).ok()?;

@@ -41,7 +41,7 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     if !ledger_setup::exists(path)? {
         return Ok(BTreeSet::new());
     }
-    // The path exists. So if the read finds no file, the path is a broken symbolic link.
+    // `exists` is also true for a broken symbolic link. That is the only case in which the read finds no file.
     let advice_if_not_found = "Delete the link";
     let json = cluster_files::read(WHAT, path, advice_if_not_found, MAX_BYTES)?;
     // The file is only written after a slashing. So even a damaged file shows that a validator was slashed.
@@ -70,7 +70,7 @@ pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
     Ok(files)
 }
 
-/// Stores the validators for which the brake has engaged.
+/// Stores the slashed validators. Their slashing has engaged the *brake*, which halts signing.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -78,7 +78,8 @@ impl ChainFile {
             self.warn_that_ignored(&contradiction.to_string());
             return Ok(Some(built_in_chain));
         }
-        // The forks are final up to the epoch `settled`. Both sources agree, so the later of their epochs holds.
+        // Each source knows that its list of forks is final up to its epoch `settled`. The two lists do not contradict each other, so the
+        // later epoch applies.
         let settled = stored.settled.max(built_in_chain.settled);
         Ok(Some(KnownChain { settled, ..stored }))
     }

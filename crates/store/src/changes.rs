@@ -105,12 +105,12 @@ impl StoredBoard {
         read_result
     }
 
-    /// Tells the board of the markers among these files. A marker says that the operator has approved a suggestion, or that the node
-    /// has carried one out.
+    /// Loads the marker files among `file_names` into the board. A marker says that the operator has approved a suggestion, or that the
+    /// node has carried one out.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // The board lacks the suggestion until a peer sends it. A later call then reads the marker.
+            // If the board lacks the suggestion, the marker is left for a later call. A peer may still send the suggestion.
             if self.board.entry(id).is_none() {
                 continue;
             }
@@ -139,7 +139,7 @@ impl StoredBoard {
         }
     }
 
-    /// Locks the directory of suggestions, waiting for other processes if necessary, and then loads their new files.
+    /// Locks the directory of suggestions, and then loads any new files. Waits if another process holds the lock.
     ///
     /// # Errors
     /// The directory cannot be made or read.
@@ -241,11 +241,11 @@ impl StoredBoard {
             if self.board.entry(id).is_some() {
                 continue;
             }
-            // A consent file holds partial signatures, so it is deleted as soon as its suggestion is finally refused.
+            // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Any other refused suggestion may still be accepted later, for example once a slow local clock has reached its date. So its
-            // files stay until they are too old for any suggestion.
-            if just_expired.contains(&id) || is_useless_consent || has_outlived_any_suggestion(&path, now) {
+            // The board may still accept other suggestions later, for example once a slow local clock has reached their date. But
+            // suggestions have a maximum lifetime, so files older than that can go.
+            if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
             }
@@ -255,7 +255,8 @@ impl StoredBoard {
     /// Whether the board has refused this suggestion for good: the suggestion is not on the board, and its file will not be read again.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
-        // The names are sorted. So if any name has the prefix, the first name from the prefix onwards has it.
+        // `handled_files` lists the files that are never read again. The set is sorted, so `range` leads straight to the names with this
+        // prefix.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
         let is_never_read_again = first_candidate.is_some_and(|name| name.starts_with(&prefix));
         is_never_read_again && self.board.entry(id).is_none()
@@ -291,8 +292,10 @@ impl StoredBoard {
         Ok(())
     }
 
+    /// Opens the directory of this lock's suggestions. First creates that directory and its parent, if they are missing.
     fn open_directory(&self) -> Result<File, Error> {
-        for path in [self.directory.parent(), Some(&self.directory)].into_iter().flatten() {
+        let parent_and_directory = [self.directory.parent(), Some(&self.directory)];
+        for path in parent_and_directory.into_iter().flatten() {
             if fs::DirBuilder::new().mode(0o700).create(path).is_ok() {
                 directory::give_to_owner_of_parent(path);
             }
@@ -301,8 +304,9 @@ impl StoredBoard {
     }
 }
 
-/// Whether the file is older than the longest time for which any suggestion is kept.
-fn has_outlived_any_suggestion(path: &Path, now: u64) -> bool {
+/// Whether this file of a suggested change is too old to be needed. A suggestion is open for at most `LIFETIME_S`, and is then kept for
+/// `AFTER_EXPIRY_S`.
+fn exceeds_max_age(path: &Path, now: u64) -> bool {
     let Ok(modified) = path.metadata().and_then(|file| file.modified()) else { return false };
     let Ok(unix_time) = modified.duration_since(std::time::UNIX_EPOCH) else { return false };
     now > unix_time.as_secs() + LIFETIME_S + AFTER_EXPIRY_S
@@ -317,13 +321,14 @@ pub fn is_consent(name: &str) -> bool {
 
 /// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
 ///
-/// Statements are no evidence of that, because an intruder in the sandboxed node could write them. But only the operator's command can
-/// write a consent file. That file's name has the hash of the approved suggestion, so the intruder cannot substitute another suggestion.
+/// A signed approval does not prove this, because an intruder in the sandboxed node could write one. Only a consent file counts, which the
+/// sandboxed node cannot write. That file's name has the hash of the approved suggestion, so the intruder cannot substitute another
+/// suggestion.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
 
-/// Whether this directory of one lock's suggestions has an unexpired suggestion of a ceremony, with the operator's consent.
+/// Like [`has_approved_ceremony`], but searches only one directory, which has the suggestions for one lock.
 fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     let mut approved = BTreeSet::new();
     let mut suggestions = Vec::new();
@@ -339,13 +344,14 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds the suggestion with this ID, and that suggestion needs a ceremony and has not expired.
-fn is_unexpired_ceremony(id: Id, path: &Path, now: u64) -> bool {
+/// Whether the file holds the suggestion that the operator has approved, and that suggestion needs a ceremony and has not expired.
+/// `approved_id` comes from the name of the operator's consent file.
+fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
     let Body::Suggestion(suggestion) = &statement.body else { return false };
-    // The ID is the hash of the statement, so this ties the file's content to the operator's consent.
-    let is_approved_suggestion = statement.id() == id;
+    // An ID is a hash of the suggestion. So a file with any other content fails this comparison.
+    let is_approved_suggestion = statement.id() == approved_id;
     let is_unexpired = now < suggestion.expires;
     let needs_ceremony = || suggestion.content.ceremony().is_ok_and(|change| change.is_some());
     is_approved_suggestion && is_unexpired && needs_ceremony()

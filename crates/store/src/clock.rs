@@ -56,11 +56,12 @@ impl Clock {
         tokio::time::sleep_until(self.instant(Time(time_ns)).into())
     }
 
-    /// Moves the clock a little towards wall time, and returns how far wall time was ahead, in nanoseconds. A drift of `far_off_ns` or more
-    /// is not corrected, because it is unclear which clock is wrong.
-    pub fn correct(&self, far_off_ns: i64) -> i64 {
+    /// Moves the clock a little towards wall time. Returns how far the clock was behind wall time, in nanoseconds.
+    ///
+    /// A drift of `drift_limit_ns` or more is not corrected, because it is unclear which clock is wrong.
+    pub fn correct(&self, drift_limit_ns: i64) -> i64 {
         let drift = self.behind_ns();
-        if drift.abs() < far_off_ns {
+        if drift.abs() < drift_limit_ns {
             self.offset_ns.fetch_add(drift.clamp(-MAX_CORRECTION_NS, MAX_CORRECTION_NS), Ordering::Relaxed);
         }
         drift

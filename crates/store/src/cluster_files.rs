@@ -67,14 +67,15 @@ impl Membership {
     /// even with [`MembershipConfig::no_verify`].
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
-        // An error in the key is returned only further down, so that errors in the lock are reported first.
+        // If the key cannot be loaded, that error is returned only further down. So errors in the lock are reported first.
         let key_result = load_key(&config.private_key_file);
-        let with_wallets = !config.wallets_verified;
+        // The signatures of the operators' wallets are checked here, unless the caller has verified them already.
+        let checks_wallets = !config.wallets_verified;
         let mut marker = None;
         if let Ok(node_key) = &key_result
             && !config.no_verify
         {
-            marker = Some(VerifiedMarker::new(&config.data, node_key, &json, with_wallets));
+            marker = Some(VerifiedMarker::new(&config.data, node_key, &json, checks_wallets));
         }
         drop(json);
         // If an earlier start has verified exactly this lock file, the slow checks are skipped.
@@ -112,8 +113,10 @@ impl Membership {
     }
 }
 
-/// Verifies the next lock ahead of the switch, with all checks of a start, on one thread. `path` is the lock's file. Writes the marker of a
-/// verified lock into `directory`, so that the start after the switch has nothing to verify.
+/// Verifies the next lock before the node restarts with it. Runs the same checks as a starting node, but on one thread. `path` is the
+/// lock's file.
+///
+/// On success, writes a marker file into `directory`, so that the restart can skip these checks.
 ///
 /// # Errors
 /// A start would refuse the lock, or the key cannot be read.
@@ -124,8 +127,9 @@ pub(crate) fn verify_ahead(
     directory: &Path,
 ) -> Result<(), Error> {
     let key = load_key(&config.private_key_file)?;
-    let with_wallets = !config.wallets_verified;
-    let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), with_wallets);
+    // The signatures of the operators' wallets are checked here, unless the caller has verified them already.
+    let checks_wallets = !config.wallets_verified;
+    let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), checks_wallets);
     if !marker.exists() {
         let mut checks = Vec::from(Check::ALL);
         if config.wallets_verified {
@@ -186,7 +190,8 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
 
 /// Verifies the lock and returns the validators' keys. With `--no-verify`, only decodes the keys.
 ///
-/// The builder registrations are always left for later. The wallets' signatures are left out if they were verified before.
+/// Two checks are skipped. [`Membership::registrations`] verifies the builder registrations later, in the background. The wallets'
+/// signatures are not checked if the caller has verified them already.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
@@ -250,12 +255,19 @@ pub fn load_key(path: &Path) -> Result<NodeKey, Error> {
     load_secret_key("private key", path, "Name the node's key with --private-key-file")
 }
 
-/// Reads a secp256k1 key, 64 hex digits. `missing` says what to do if the file does not exist.
+/// Reads a secp256k1 key from a file with 64 hex digits.
+///
+/// Two arguments are texts for errors: `what` names the file, and `advice_if_missing` tells the operator what to do if the file does not
+/// exist.
 ///
 /// # Errors
 /// The file cannot be read, or holds no key.
-pub fn load_secret_key(what: &'static str, path: &Path, missing: &'static str) -> Result<NodeKey, Error> {
-    let bytes = Zeroizing::new(read(what, path, missing, MAX_KEY_BYTES)?);
+pub fn load_secret_key(
+    what: &'static str,
+    path: &Path,
+    advice_if_missing: &'static str,
+) -> Result<NodeKey, Error> {
+    let bytes = Zeroizing::new(read(what, path, advice_if_missing, MAX_KEY_BYTES)?);
     let text = cluster::text::decode(&bytes).map_err(|error| invalid(what, path, error))?;
     let text = Zeroizing::new(text.into_owned());
     NodeKey::from_text(&text).map_err(|error| invalid(what, path, error))

@@ -11,7 +11,7 @@ use crate::{DataDirectory, cluster_files, fees, names};
 /// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Returns a message for each damaged or unreadable file that the node would ignore at its start.
+/// Returns a message for each file that is damaged or unreadable. A starting node would ignore these files instead of failing.
 ///
 /// `fee_overrides` is the file with the registrations that change the lock's fee recipients. If the node cannot read that file, these
 /// changes have no effect.
@@ -21,7 +21,8 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
         messages.push(format!("changed fee recipients do not count: {error}"));
     }
     for Row { name, shape, loss: consequence, .. } in names::TABLE {
-        // The table names a consequence only for the files whose damage has to be reported.
+        // `names::TABLE` lists all files of a node. Its field `loss` describes what happens without the file, and is empty if damage need
+        // not be reported.
         if consequence.is_empty() {
             continue;
         }
@@ -50,8 +51,9 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {
-        // Only directories of exits are checked, so each of their files must be a signed exit.
+        // The only directories that reach this function hold exits. So `path` must be a signed exit.
         Shape::Directory => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
+        // Any other file only has to be valid JSON.
         Shape::File => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
     }
 }

@@ -36,8 +36,9 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// A command-line flag can move some files. For the lock and the ledger, the result is the configured path. For the other such files,
-    /// the result is the default path.
+    /// For the lock and the ledger, this is the configured path. Every other file lies beside one of these two.
+    ///
+    /// Some other files can be moved by a command-line flag (`Place::Flag`). This function returns their default path, beside the lock.
     ///
     /// # Panics
     /// The table lacks the name.

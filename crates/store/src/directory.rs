@@ -264,15 +264,16 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let _ = fs::remove_file(&draft);
     // The old file's owner is kept only if it also owns the directory. In a shared directory, any user could have planted a file of this
     // name to get the new content.
-    let is_of_directorys_owner =
+    let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
-    let owner_to_keep = path.symlink_metadata().ok().filter(is_of_directorys_owner);
-    let write_and_rename = match write_owned_like(&draft, bytes, mode, owner_to_keep.as_ref()) {
+    let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
+    // Write the draft and rename it. If either step fails with an I/O error, that error is handled below.
+    let rename_result = match write_owned_like(&draft, bytes, mode, metadata_to_keep.as_ref()) {
         Ok(()) => fs::rename(&draft, path),
         Err(Error::Write { cause, .. }) => Err(cause),
         Err(error) => return Err(error),
     };
-    let cause = match write_and_rename {
+    let cause = match rename_result {
         Ok(()) => return sync_directory(&parent),
         Err(cause) => cause,
     };

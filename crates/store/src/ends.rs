@@ -16,7 +16,8 @@ const VOID: &str = "void";
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Reads the node's proofs that its present or former locks were replaced. If the file is missing, the node has no proofs.
+/// Reads what the node knows about changes of its cluster: the proofs that locks were replaced, and the changes that were abandoned. `lock`
+/// is the lock that the node runs. A missing file counts as empty.
 ///
 /// # Errors
 /// The file is there and cannot be read.
@@ -24,7 +25,7 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
     let path = data.path(names::ENDS);
     let mut json = Vec::new();
     if ledger_setup::exists(&path)? {
-        // The path exists. So if the read finds no file, the path is a broken symbolic link.
+        // `exists` is also true for a broken symbolic link. That is the only case in which the read finds no file.
         let advice_if_not_found = "Delete the link";
         json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
     }
@@ -63,8 +64,8 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the file of proofs for the data directory of a changed cluster. `replaced` is the cluster's old lock. `earlier` is the
-/// operator's old data directory, if there is one.
+/// Returns the file with the proofs that locks were replaced. The caller puts it into the new data directory after a change of the cluster.
+/// `replaced` is the cluster's old lock. `earlier` is the operator's old data directory, if there is one.
 ///
 /// The file always lists the old lock, so that the new node recognises a peer that still runs that lock. The file also has any proofs from
 /// `earlier`, which the new node can pass on.

@@ -112,7 +112,7 @@ impl ExitStore {
 
     /// Deletes an exit that is published or will never be accepted.
     pub fn delete(&self, key: &GroupKey, epoch: Epoch) {
-        // The file is missing if another operator submitted the exit.
+        // An error is ignored, because the file need not exist. The exit may have come from other operators, without this node storing it.
         let _ = fs::remove_file(self.path(key, epoch));
     }
 
@@ -177,7 +177,9 @@ impl ExitStore {
         is_dropped
     }
 
-    /// Makes sure that a dropped exit has a file which names its epoch. Release 0.3.0 does not know the file that drops all epochs at once.
+    /// Records the cancellation of this exit in the form that release 0.3.0 understands, in case of a downgrade.
+    ///
+    /// One file can cancel all exits of a validator, but release 0.3.0 ignores that file. It needs a separate file for each cancelled exit.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
             // An error is ignored, because this release does not need the file. The next call retries the write.
@@ -185,7 +187,8 @@ impl ExitStore {
         }
     }
 
-    /// Deletes the notes that forbid this exit. Call this when the operator signs or approves the exit again.
+    /// Undoes the operator's cancellation of this exit, by deleting the files that record the cancellation. Call this when the operator
+    /// signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
         for note in exits::notes_against(*key, epoch) {
             // Usually the note does not exist.

@@ -98,10 +98,10 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. Only the entries of their validators change, in two steps.
+/// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// First, entries that were already in the file are removed if they are more than [`CLOCK_TOLERANCE_S`] in the future. Then two of the
-/// remaining and the added registrations are kept for each validator: the newest that is in effect, and the newest with a future timestamp.
+/// Each affected validator keeps at most two registrations: the newest that is in effect, and the newest with a future timestamp. A stored
+/// registration is dropped beforehand if it is more than [`CLOCK_TOLERANCE_S`] in the future.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -171,10 +171,10 @@ pub struct LastPaid {
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the fee recipients to which the node last directed payments, and the time at which the node stored them. Only validators whose
-/// recipient was changed are listed.
+/// Reads the fee recipients that the node used most recently, and the time at which the node stored them. A validator is listed only if its
+/// recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
-    // The file of former recipients also has each validator's latest recipient.
+    // Despite its name, the file of former recipients also has the latest recipient of each such validator.
     let path = former::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted: written_at }
@@ -210,7 +210,8 @@ pub struct Effective {
     pub problems: Vec<String>,
 }
 
-/// Returns the message that explains why a registration of [`Effective::early`] is not in effect.
+/// Returns the message for a registration that is not in effect yet, because its timestamp is in the future. [`Effective::early`] lists
+/// these registrations.
 pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     format!(
         "the registration of {} with the fee recipient {} is dated {} seconds ahead of this machine's clock",

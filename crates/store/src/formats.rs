@@ -194,14 +194,18 @@ impl Format {
     /// Turns an error of the JSON parser into a message for the user.
     fn describe_problem(self, file: &[u8], parser_error: &str) -> String {
         if Format::of(file) != Some(self) {
+            // If the file has another known format, the message names that format.
+            let expected_formats = [self];
+            if let Some(message) = Format::mistaken(file, &expected_formats) {
+                return message;
+            }
             // "Missing field" is left out, because it says nothing useful about a file of another format.
             let detail = if parser_error.contains("missing field") {
                 String::new()
             } else {
                 format!(": {parser_error}")
             };
-            return Format::mistaken(file, &[self])
-                .unwrap_or_else(|| format!("it is not {}{detail}", self.name));
+            return format!("it is not {}{detail}", self.name);
         }
         let (cause, position) = parser_error.rsplit_once(" at line ").unwrap_or((parser_error, ""));
         let damage = if cause.contains("EOF while parsing") {
@@ -215,9 +219,10 @@ impl Format {
     }
 }
 
-/// Explains why a file that is a JSON list gives no documents. Returns `None` if the file does not look like a list.
+/// Explains why no documents were found in a file, if the file looks like a JSON list. Returns `None` for any other file.
 fn list_error(file: &[u8]) -> Option<String> {
     let Err(error) = cluster::text::from_json::<Vec<IgnoredAny>>(file) else {
+        // The list is valid JSON, so the problem must be its content.
         return Some("its list is empty, or has an entry that is no document".to_owned());
     };
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");

@@ -44,8 +44,8 @@ impl LedgerControl {
     /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later.
     ///
     /// # Errors
-    /// An earlier ceremony has already set an expiry for the key shares, or the ledger cannot be reached (see the fields of
-    /// [`LedgerControl`]).
+    /// - The key shares already have an expiry. An earlier ceremony has set it, so this lock must not be changed again.
+    /// - No node answers, and the ledger file cannot be used instead. Using the file needs both `is_node_stopped` and `clock`.
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -68,11 +68,10 @@ impl LedgerControl {
         }
     }
 
-    /// Removes the ledger's last epoch, if there is one, so that the key shares do not expire. Call this only if the ceremony has made no
-    /// new key shares.
+    /// Cancels the expiry of the key shares, if the ledger has stored one. Call this only if the ceremony has made no new key shares.
     ///
     /// # Errors
-    /// The ledger cannot be reached or written. The last epoch may still be stored, so repeat the call.
+    /// The ledger cannot be reached or written. The expiry may still be stored, so repeat the call.
     pub async fn release(&self) -> Result<(), Error> {
         match self.execute(Command::Release).await? {
             Reply::Done => Ok(()),
@@ -99,7 +98,7 @@ impl LedgerControl {
     /// Whether a node listens on the ledger's control socket. A node that listens but fails to reply counts as running.
     pub async fn is_node_running(&self) -> bool {
         let socket = server::socket_path(self.data.ledger());
-        // This command changes nothing, so it serves as a ping.
+        // `Command::Unchanged` only asks whether the key shares have an expiry. It has no side effects, so it serves as a ping.
         let reply = codec::request(&socket, self.lock_hash, Command::Unchanged).await;
         // `Ok(None)` is the only result which shows that no node listens.
         !matches!(reply, Ok(None))
@@ -140,8 +139,8 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            // The ledger promises to sign nothing after `last_epoch`. A promise in a copy would not stop the real node. So the command is
-            // harmless only if the ledger has already promised this epoch or an earlier one.
+            // This command makes the ledger promise to sign nothing after `last_epoch`. A new or stricter promise in a copy would not stop
+            // the real node.
             Command::Promise(last_epoch) => {
                 ledger.handover().is_none_or(|stored| stored.last_epoch > last_epoch)
             }
@@ -157,7 +156,7 @@ impl LedgerControl {
         if let Some(clock) = &self.clock {
             return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
         }
-        // Only one command works without a clock: the check that the ledger is unchanged, that is, has made no such promise.
+        // Only `Command::Unchanged` works without a clock. It checks that the key shares have no expiry.
         if command == Command::Unchanged {
             return Ok(handover::require_no_promise(&ledger));
         }

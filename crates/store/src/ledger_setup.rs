@@ -95,7 +95,7 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
     let unknown = match contents {
         Some(stored) => {
             let known = stored.validators.iter().map(|(key, _)| key).collect();
-            unknown_among(&expected_owner, known, stored.genesis_validators_root)
+            missing_from_ledger(&expected_owner, known, stored.genesis_validators_root)
         }
         None => expected_owner.validators.clone(),
     };
@@ -143,11 +143,11 @@ pub struct ImportOutcome {
     pub missing: Vec<GroupKey>,
 }
 
-/// Imports a signing history whose keys are the validators' public keys, and creates the ledger if it is missing.
+/// Imports a signing history, and creates the ledger if it is missing. The history must name each validator by its public key, not by the
+/// key of a share.
 ///
-/// The history of validators that are new to the ledger is first written to a file, the *declaration*. So a crash cannot leave a ledger
-/// that has these validators but lacks their history. The declaration enters the ledger only once every validator of the cluster has a
-/// history.
+/// A crash must not leave a ledger that has a validator but lacks its history. So the history of new validators is first written to a file,
+/// the *declaration*. That file is imported once every validator of the cluster has a history.
 ///
 /// # Errors
 /// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
@@ -179,7 +179,7 @@ pub fn import(
         let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
-    // The earlier histories may be about other validators, so the new declaration includes them.
+    // The new declaration overwrites the file from earlier imports. That file may list further validators, so its content is merged in.
     let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(path, error))?;
     let listed_keys = merged.keys();
@@ -198,8 +198,10 @@ pub fn import(
     Ok(ImportOutcome { imported, missing })
 }
 
-/// Reads the signing histories that wait in files for their import. Skips a file that cannot be marked as imported, because no validator
-/// may enter the ledger from such a file.
+/// Reads the signing histories that wait in files for their import.
+///
+/// A file is renamed after its import, and is skipped here if it cannot be renamed. Such a file would be imported again if the ledger were
+/// lost, and the new ledger would start with an outdated history.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -213,11 +215,13 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // Once the ledger exists, the node no longer treats its start as the first. So the doppelganger check is requested now.
+    // Only a node's first start begins a doppelganger check, and a start counts as the first only if there is no ledger. This function
+    // creates the ledger, so it has to request the check itself.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // The declared histories cover the validators that are new to the ledger. `history` then covers the other validators.
+    // The caller has written the history of new validators to a file, which is imported first. Importing `history` then updates the
+    // validators that the ledger already had.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -239,18 +243,20 @@ fn import_for_known_validators(
     Ok(report)
 }
 
-/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it.
+/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
+/// merged.
 ///
-/// Several such files are merged into one history. An empty history is never merged, but returned alone, because it has a special meaning:
-/// every validator that the ledger lacks has never signed.
+/// An empty history is special: it says that every validator that the ledger lacks has never signed. If one file is empty in this way, only
+/// that history is returned, and the other files are ignored.
 ///
 /// # Errors
-/// A declaration cannot be read, or two are of different networks.
+/// A file cannot be read, or two files are for different networks.
 pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, Error> {
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // A file that cannot be marked as imported would be used again for every new ledger, so it does not count.
+        // A file that cannot be renamed after its import does not count. If the ledger were lost, that file would start a new ledger with
+        // an outdated history.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
@@ -282,13 +288,14 @@ pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, E
         return Ok(owner.validators.clone());
     }
     let ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
-    Ok(unknown_among(owner, ledger.validators().collect(), ledger.genesis_validators_root()))
+    Ok(missing_from_ledger(owner, ledger.validators().collect(), ledger.genesis_validators_root()))
 }
 
-/// Returns the owner's validators that the ledger lacks. The ledger has the validators `known`, and is for the chain `network`.
+/// Returns the owner's validators that the ledger lacks. `known` lists the ledger's validators, and `network` is the ledger's genesis
+/// validators root.
 ///
 /// Returns nothing if the ledger belongs to another cluster or network. Opening that ledger then fails with a clearer error.
-fn unknown_among(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
+fn missing_from_ledger(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
     let has_own_validator = owner.validators.iter().any(|key| known.contains(key));
     let is_of_this_cluster = known.is_empty() || has_own_validator;
     let is_own_ledger = is_of_this_cluster && network == owner.genesis_validators_root;
@@ -340,14 +347,15 @@ fn open_and_import_declared(
         return Err(missing(data));
     }
     let unknown = unknown_validators(path, owner)?;
-    // On success, the check hands all declarations back.
+    // `require_declared` fails if a new validator has no history. Otherwise it returns `declarations` unchanged.
     let declarations = require_declared(path, &unknown, declarations)?;
     let mut ledger = if ledger_exists { open(path, owner)? } else { create(path, owner)? };
     let mut all = Imported::default();
     for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        // Only a one-time import is logged. The message would otherwise repeat at every start.
+        // A file that cannot be marked is imported again at every start. Its import is not logged, because the message would repeat each
+        // time.
         if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();
@@ -403,10 +411,10 @@ fn require_declared(
 
 /// Returns the error for a validator that has no usable history.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
-    // A file may list the validator, but be unusable because it cannot be marked as imported. The error then says so.
-    let listing = declared.into_iter().find(|file| file.history.keys().contains(&key.0));
-    if let Some(Declaration { path: history_file, marking_error: Some(cause), .. }) = listing {
-        return Error::Unmarkable { path: ledger.to_owned(), declaration: history_file, cause };
+    // A declared history may list the validator, but be unusable because its file cannot be marked as imported. The error then says so.
+    let with_validator = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
+    if let Some(Declaration { path, marking_error: Some(cause), .. }) = with_validator {
+        return Error::Unmarkable { path: ledger.to_owned(), declaration: path, cause };
     }
     Error::NoHistory { path: ledger.to_owned(), key }
 }

@@ -66,8 +66,10 @@ pub struct LockRotation {
 }
 
 impl NodePaths {
-    /// Creates the paths for a node. `keystores` is `None` if the node does not load its key shares itself, because a validator client
-    /// signs. The default directory beside the lock is used then.
+    /// Creates the paths for a node. `keystores` is the directory from which the node loads its key shares, or `None` if a validator client
+    /// signs instead.
+    ///
+    /// A change stores new keystores in either case. With `None`, they go into the default directory beside the lock.
     pub fn new(data: &DataDirectory, keystores: Option<&Path>) -> NodePaths {
         let keystores = keystores.map_or_else(|| data.path(names::KEYSTORES), Path::to_owned);
         NodePaths { data: data.clone(), keystores }
@@ -76,7 +78,7 @@ impl NodePaths {
     /// Checks that the node will be able to replace its lock, ledger and keystores at a switch. Call this before a ceremony makes the old
     /// key shares expire.
     ///
-    /// The check writes files: it rewrites the lock with its own content, and creates a trial file among the keystores.
+    /// The check writes files. It replaces the lock with an identical copy, and creates a trial file among the keystores.
     ///
     /// # Errors
     /// One of these files cannot be replaced, or the keystores are laid out for another program.
@@ -94,6 +96,8 @@ impl NodePaths {
         replace_file(self.data.lock(), &lock, 0o444)
             .map_err(|error| refuse("--lock-file", self.data.lock(), error.to_string()))?;
         crate::directory::give_to_owner_of_parent(self.data.lock());
+        // A switch moves the ledger away and creates a new one. That fails for a link or a mounted file. The operator has to give the
+        // file's real path, or mount the whole directory.
         if self.data.ledger().is_symlink() || is_mount_point(self.data.ledger()) {
             let why = format!(
                 "{} is a link or is mounted by itself, so the node cannot put a new ledger in its place. Name the file in its own \
@@ -193,8 +197,8 @@ impl LockRotation {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Atomically stores a lock and the key shares from a parcel as the node's next lock, marked as recovered. `addresses` is the next
-    /// content of [`names::PEER_ADDRESSES`].
+    /// Atomically stores `next` as the node's next lock, marked as recovered. Its key shares come from a *parcel*, an encrypted copy that a
+    /// peer has kept. `addresses` will replace the file [`names::PEER_ADDRESSES`] when the node switches to that lock.
     ///
     /// # Errors
     /// A change is under way, or the files cannot be written.
@@ -207,8 +211,8 @@ impl LockRotation {
         self.require_no_change_under_way()?;
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // The next lock's directory must record the ID of a suggestion, but a lock from a parcel has none. So the lock's hash stands in for
-        // the ID. The node knows no suggestion with that ID, and so signs no report about it.
+        // The next lock's directory must record the ID of a suggestion, but a recovered lock has none. So the lock's hash stands in. No
+        // suggestion has that ID, so the node never tells its peers that it has carried one out.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -243,8 +247,10 @@ impl LockRotation {
         let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
     }
 
-    /// Abandons a stuck ceremony by archiving its directory, and returns the archive's path. The files are kept because the new lock may
-    /// exist after all, and the journal is then the only copy of this node's new shares.
+    /// Abandons a stuck ceremony by archiving its directory, and returns the archive's path.
+    ///
+    /// The files are kept because other operators may have finished the ceremony after all. In that case, the ceremony's journal file has
+    /// the only copy of this node's new key shares.
     ///
     /// # Errors
     /// The directory cannot be moved.
@@ -346,7 +352,7 @@ impl FirstEpoch {
         FirstEpoch(data.path(names::FIRST_EPOCH))
     }
 
-    /// Writes the marker for the key shares of this lock.
+    /// Writes the marker which says that no process has used this lock's key shares yet. These shares take over after `last_old_epoch`.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -355,7 +361,8 @@ impl FirstEpoch {
         replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
     }
 
-    /// Reads the marker: the hash of the lock, and the last epoch of the old key shares.
+    /// Reads the marker of unused key shares. Returns the hash of the lock with these shares, and the epoch after which they take over.
+    /// Returns `None` if the file is missing or damaged.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
         let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
         let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;

@@ -15,10 +15,13 @@ impl DataDirectory {
         let has = |name| self.path(name).exists();
         let lock_rotation = LockRotation::of(self);
         NodeState::of(Markers {
+            // The hash of the lock whose cluster the operator has left, if any.
             left: left_lock(self),
+            // Set while no process has used the node's new key shares.
             unused: FirstEpoch::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),
+            // True while a doppelganger check is under way.
             are_keys_watched: has(names::KEYS_WATCHED),
             has_begun_change: lock_rotation.suggestion().is_some(),
             has_next_lock: lock_rotation.output().join(names::LOCK).exists(),

@@ -31,17 +31,18 @@ fn key(validator: u8) -> GroupKey {
     GroupKey(PublicKeyBytes([validator; 48]))
 }
 
-/// Returns one node's partial signatures of a duty, for two validators.
+/// Makes up one node's partial signatures of a duty, for two validators. The signatures are not valid.
 fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
     let share = ShareIndex::new(peer + 1).expect("not zero");
     let partial = |validator: u8| {
+        // The bytes differ for each peer and validator, so that the tests notice a mix-up.
         let signature = SignatureBytes([16 * peer + validator; 96]);
         (key(validator), Partial { share, signed: signed(ValidatorIndex(validator.into())), signature })
     };
     PartialSet { duty, partials: [1, 2].map(partial).into() }
 }
 
-/// Returns one node's partial selection proofs for a duty. The list is empty if this kind of duty has no selection proofs.
+/// Makes up one node's partial selection proofs for a duty. The list is empty if this kind of duty has no selection proofs.
 fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     let slot = duty.slot;
     match duty.kind {
@@ -49,6 +50,7 @@ fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
             vec![partial_set(duty, peer, |validator| Signed::CommitteeSelection { slot, validator })]
         }
         DutyKind::PrepareSyncContribution => {
+            // Two of the four subcommittees serve as samples.
             let first_and_last_subcommittee = [0, 3];
             let data = first_and_last_subcommittee.map(|index| SyncAggregatorSelectionData {
                 slot,

@@ -25,23 +25,23 @@ pub fn write_keys(data: &DataDirectory, keys: &RecoveryKeys) -> Result<(), Error
     directory::replace_file(&data.path(names::RECOVERY_KEYS), &keys.to_json(), 0o644)
 }
 
-/// Records that the key shares of this lock begin after `last_old_epoch`.
+/// Records that this lock's key shares take over the signing after `last_old_epoch`.
 pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoch) -> Result<(), Error> {
     let note = format!("{} {last_old_epoch}\n", lock.shares_hash());
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the place of `lock` in the sequence of its cluster's locks. That place follows from the node's record of when its present key
-/// shares began.
+/// Returns the [`Generation`] of `lock`, which orders the locks of a cluster. A lock is newer if its key shares took over later. The node
+/// has stored that epoch for its present shares.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Returns the place of `lock` in the sequence of its cluster's locks. `content` is the content of the file [`names::SHARES_BEGIN`].
+/// Like [`generation`], but takes the content of the file [`names::SHARES_BEGIN`] instead of reading it.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
-    // The file has the hash of the key shares that took over, followed by the last epoch of the previous shares. The file is ignored unless
-    // that hash is of the shares of `lock`.
+    // The file has a hash of key shares, followed by the epoch after which these shares took over. If the hash does not match `lock`, that
+    // epoch is ignored.
     let text = String::from_utf8_lossy(content);
     let after_hash = text.strip_prefix(&lock.shares_hash().to_string());
     let last_old_epoch = after_hash.and_then(|number| number.trim().parse().ok());

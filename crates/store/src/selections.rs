@@ -64,7 +64,10 @@ pub struct SelectionStore {
 }
 
 impl SelectionStore {
-    /// Reads the proofs for the current and the coming epochs, deletes all others, and starts the thread that writes new proofs.
+    /// Opens the store, and starts the thread that writes to it.
+    ///
+    /// Also returns the stored selection proofs for the current and the coming epochs, as sets of partial signatures. The files of all
+    /// other epochs are deleted.
     pub fn open(
         data: &DataDirectory,
         codec: &Codec,

@@ -46,8 +46,8 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether the locks have differed for longer than a switch can explain. One of the two nodes has then missed a change. That node lacks
-    /// the new lock's key shares, and receives no suggestions.
+    /// Whether this node and the peer have run different locks for longer than their restarts can explain. If so, one of the two has missed
+    /// a change. That node lacks the new lock's key shares, and receives no suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
@@ -56,8 +56,8 @@ impl Comparison {
         // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
         let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
-            // The two locks may differ only in added validators. The nodes take turns to restart with such a lock, which takes several
-            // epochs.
+            // `Other` means that no different key shares were announced, so the change has probably just added validators. The nodes take
+            // turns to restart with such a lock, which takes several epochs.
             crate::switch::max_switch_epochs(nodes).saturating_mul(slots_per_epoch)
         } else {
             RESTART_SLOTS
@@ -87,10 +87,11 @@ pub enum RestoredShares {
 }
 
 impl RestoredShares {
-    /// Judges restored key shares by the locks of all other operators, and by this operator's own confirmation. Times are Unix seconds.
+    /// Decides whether restored key shares are still the cluster's. `peers` tells which lock each other operator runs. `confirmed_at` is
+    /// when this node's operator confirmed the shares. Times are Unix seconds.
     ///
-    /// All peers must confirm the shares. A threshold is not enough, because outdated nodes that are cut off from the rest would confirm
-    /// each other's shares.
+    /// Without the operator's confirmation, all peers must confirm the shares by running this node's lock. A threshold is not enough,
+    /// because outdated nodes that are cut off from the rest would confirm each other's shares.
     ///
     /// `peers_with_last_epoch` are the peers whose ledgers have a last epoch for these shares. A ceremony has set that epoch, and may have
     /// made newer shares. So such a peer does not confirm the shares.
@@ -160,7 +161,8 @@ pub enum Retention {
 }
 
 impl Holder {
-    /// Returns the first thing that this operator has yet to show: the present lock, a backup, or signatures.
+    /// Returns the first evidence that is missing from this operator. The former key shares may be deleted only if the operator's node runs
+    /// the present lock, has a backup, and can sign.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);
@@ -168,6 +170,7 @@ impl Holder {
         if !self.has_backup {
             return Some(Lack::Backup);
         }
+        // The node reports that it cannot do its duties, or it has not attested recently.
         if self.is_unable || self.has_attested == Some(false) {
             return Some(Lack::Signatures);
         }
@@ -176,8 +179,8 @@ impl Holder {
 }
 
 impl Retention {
-    /// Decides whether to delete former key shares that could sign until `last_epoch`. `holders` has every operator of the present lock,
-    /// including this node's operator.
+    /// Decides whether the former key shares may be deleted `now`. These shares expired after `last_epoch`. `holders` describes the new
+    /// shares of each operator, including this node's operator.
     ///
     /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
     ///

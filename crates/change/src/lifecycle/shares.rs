@@ -78,26 +78,27 @@ pub struct SharesFacts<'a> {
 }
 
 impl SharesState {
-    /// Determines the state of the node's key shares.
+    /// Determines the state of the node's key shares. In each case, `last` is the last epoch in which the present shares may sign.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
         // The board of suggestions shows that this operator leaves.
         if let Some(last) = facts.leaves_after {
             return SharesState::Removed(last);
         }
-        // The node has its next key shares.
+        // A handover is scheduled, so the node already has its next key shares.
         if let Some(last) = facts.handover {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The operators' reports prove that new key shares exist, but this node does not have them.
+        // The operators' reports prove that new key shares exist, but this node cannot use them. If its ceremony is still running, the node
+        // lacks only the resulting lock.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);
             }
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
-        // The ledger has stored a last epoch, but no new key shares are known to exist. Either this node's ceremony has set that epoch, or
-        // it comes from elsewhere: from `phalanx edit` or from a restored ledger.
+        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. Either this node's ceremony has
+        // made that promise, or it comes from `phalanx edit` or from a restored ledger.
         if let Some(last) = facts.promised {
             return if is_in_ceremony {
                 SharesState::Promised(last)
@@ -108,9 +109,9 @@ impl SharesState {
         SharesState::by_peers(facts.peers)
     }
 
-    /// Judges the key shares by the shares that the peers announce.
+    /// Decides whether the peers contradict this node's key shares. They do if more than f of them announce the hash of unknown shares.
     ///
-    /// Call this only if the node knows no last epoch for its shares. Otherwise the node has to keep signing until that epoch, even if its
+    /// Call this only if the node knows no last epoch for its shares. A node with a last epoch must keep signing until then, even if its
     /// peers already announce the new shares.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);

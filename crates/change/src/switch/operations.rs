@@ -75,24 +75,25 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // If the next lock only adds validators, it keeps the present key shares. Another change may have replaced these shares meanwhile.
-        // The ledger has then stored their expiry, and opens only with the present lock. In that case, the next lock is archived unused.
+        // A lock that only adds validators keeps the present key shares. If another change has replaced these shares meanwhile, the next
+        // lock is archived unused. A switch would leave the node unable to start: a ledger with an expiry opens only with the lock for
+        // which the expiry was stored.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // Only the first attempt may select exits. The selection keeps a re-signed exit only while its original exists, and
-            // `ReplaceSignatures` deletes the originals. A second selection would therefore delete every exit.
+            // The node has made a copy of each pending exit, signed with the new shares. `SelectExits` deletes the copies whose original is
+            // gone. `ReplaceSignatures` later deletes all originals, so a second attempt must not run `SelectExits` again.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // The node signs its report that the old lock was replaced, in case it stopped before doing so. A recovered lock gets no such
-        // report, because it may be several changes ahead of the old lock.
+        // With `reports`, the node also signs its own report that the old lock was replaced, in case it stopped before doing so. A
+        // recovered lock gets no such report, because it may be several changes ahead of the old lock.
         operations.push(StoreEnds { reports: !self.is_recovered });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);

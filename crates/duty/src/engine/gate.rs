@@ -30,10 +30,11 @@ enum RequestVerdict {
 
 impl Engine {
     /// Requests the ledger's permit for the decided value, if the gate allows it. No signature of the value leaves the node before the
-    /// permit is on disk. Validators of other clusters are left out.
+    /// permit is on disk.
     pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
+        // The decided value may come from a peer, and may name validators that this node does not have.
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
         match self.judge_request(duty, &request.items, out) {
             RequestVerdict::Open => {
@@ -71,11 +72,12 @@ impl Engine {
         }
         let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
         if doppelganger_check.is_restored {
-            // A restored node's doppelganger check usually ends when the peers sign this very duty. The node can then still sign in time,
-            // so the request waits. `LedgerUnwitnessed` tells the operator that the node does not trust its ledger yet.
+            // The peers' attestations for this very duty usually end the check, because they show that the restored shares are current. The
+            // node can then still sign in time, so the request waits. `LedgerUnwitnessed` means that the ledger is not trusted yet.
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
+        // Any other doppelganger check has to watch whole epochs, so this duty is refused.
         RequestVerdict::Closed(
             items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
         )
@@ -95,8 +97,8 @@ impl Engine {
 
     /// Halts or resumes the signing of attestations and blocks.
     ///
-    /// Pass true while more than f peers announce other key shares than this node has. Signing then halts, because these shares may have
-    /// replaced this node's shares. When signing resumes, the withheld requests are retried.
+    /// Pass true while more than f peers announce key shares from a lock that this node does not know. The cluster may have replaced this
+    /// node's shares, so signing halts. When signing resumes, the withheld requests are retried.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -107,9 +109,9 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// The check applies only if the threshold is above the quorum. A quorum is enough to decide, so this node may never have checked the
-    /// decided source. The additional signers that the threshold demands protect against a wrong source only if each checks the source
-    /// itself.
+    /// A quorum can decide without this node, so this node may never have checked the decided source. If the threshold is above the quorum,
+    /// more nodes must sign than have decided. These extra signers can stop a wrong source, but only if each checks the source itself. With
+    /// any other threshold, the check is skipped.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -179,6 +181,7 @@ impl Engine {
         key: &GroupKey,
         signing_root: Root,
     ) -> Result<(), Reason> {
+        // Some unslashable messages are held back during a doppelganger check or after a slashing. Slashable messages are checked below.
         if let Some(reason) = self.holds_back(duty.kind) {
             return Err(reason);
         }
@@ -188,7 +191,8 @@ impl Engine {
         if let Some(reason) = self.halt_reason() {
             return Err(reason);
         }
-        self.permit(duty).ok_or(Reason::NotTheDecidedValue)?.allows(key, signing_root)
+        let Some(permit_status) = self.permit(duty) else { return Err(Reason::NotTheDecidedValue) };
+        permit_status.allows(key, signing_root)
     }
 
     /// Returns why signatures of this kind of duty are held back now, even though they are not slashable.
@@ -196,8 +200,10 @@ impl Engine {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes the permission to sign each message that may conflict with a signature of another process of this node. Only the validators
-    /// in `keys` are checked. A permit stays valid for its other validators.
+    /// Revokes permits after another process has signed with this node's key shares. Only the validators in `keys` are checked.
+    ///
+    /// A validator loses its permit if its message may conflict with the other process's signatures. The duty's remaining validators keep
+    /// their permit.
     pub(super) fn revoke_conflicting_permits(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {

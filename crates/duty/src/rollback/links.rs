@@ -29,7 +29,8 @@ impl Links {
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
-    /// Notes a query of the peer.
+    /// Notes that a query has arrived from the peer. The query extends the peer's link, or starts a new link if the peer was silent for too
+    /// long.
     pub(crate) fn hear(&mut self, peer: PeerIndex, now: Time) {
         let since = self.since(peer, now).unwrap_or(now);
         self.links.insert(peer, Link { since, last_heard: now });

@@ -67,10 +67,11 @@ impl OwnDuplicates {
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
         // Of two processes, the older one sorts first.
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
+        // Up to `self.faults` peers may lie, so it takes one more report than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // A peer that restarts forgets the older process, and needs up to a slot to report it again. So even if the peers withdraw
-            // their reports, this process stays silent until one slot after the latest report.
+            // A peer that restarts forgets the older process. Its next reply then withdraws its report, and it needs up to a slot to notice
+            // that process again. So this process stays silent until one slot after the latest report.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

@@ -91,7 +91,7 @@ pub(crate) struct Found {
 }
 
 impl Trust {
-    /// Starts the check. With a `reason`, the ledger is trusted from the beginning.
+    /// Starts the rollback check at the time `began`. `reason` is a reason to trust the ledger from the start, if there is one.
     pub(crate) fn new(size: ClusterSize, began: Time, reason: Option<TrustReason>) -> Trust {
         Trust {
             size,
@@ -144,8 +144,7 @@ impl Trust {
         self.unsupported.contains(&peer)
     }
 
-    /// Stores since when the peer has been running and recording signatures. Pass `None` if the peer's clock disagrees with the local
-    /// clock.
+    /// Stores the time at which the peer began to record signatures. Pass `None` if the peer's clock disagrees with the local clock.
     pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -157,7 +156,8 @@ impl Trust {
         }
     }
 
-    /// Stores since when the peer has received this node's messages without a gap. Pass `None` if the peer's release does not report that.
+    /// Stores the time at which this node's messages began to reach the peer without a gap. Pass `None` if the peer's release does not
+    /// report that time.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -182,11 +182,12 @@ impl Trust {
 
     /// Notes that another process of this node may have signed until now.
     pub(crate) fn note_other_process(&mut self) {
-        // The stored time is now too early. The next `take_floors` finds the field empty, and fills in the current time.
+        // Clearing the field makes the next `take_floors` set it to the current time.
         self.others_signed_until = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
+    /// claim has signatures of another process, a write is scheduled that raises the ledger's floors.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
     /// capped, which shows that it was false.
@@ -198,10 +199,10 @@ impl Trust {
         limit: ChainTime,
         now: Time,
     ) -> bool {
-        let mut exceeds_limit = false;
         if self.claims.contains_key(&peer) {
-            return exceeds_limit;
+            return false;
         }
+        let mut exceeds_limit = false;
         let mut stored_claim = Watermarks::new();
         for (key, highest) in claimed {
             let possible = limit.cap_claim(highest);
@@ -220,6 +221,7 @@ impl Trust {
         if !stored_claim.is_empty() {
             self.floor_write.schedule(now);
         }
+        // The peer has replied, so it supports the rollback check.
         self.unsupported.remove(&peer);
         self.claims.insert(peer, stored_claim);
         exceeds_limit
@@ -238,28 +240,30 @@ impl Trust {
         self.unsupported.remove(&peer);
     }
 
-    /// Forgets all claims, so that the next queries request the watermarks from every peer again.
+    /// Forgets which signatures the peers claim to have seen, and which period these claims cover. The next queries ask every peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
         self.covered_since = None;
     }
 
     /// Distrusts the ledger again, and restarts the check as if the node had started now.
+    ///
+    /// The peers' claims are forgotten, and so is all that followed from them: the reason for the trust, the bound on lost signatures, and
+    /// any dispute.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
         // As at a start, another process may have signed until now.
         self.note_other_process();
         self.reason = None;
         self.lost_bound = None;
-        // A dispute concerns the old claims, which were just forgotten.
         self.is_disputed = false;
         self.began = now;
     }
 
-    /// Advances the rollback check. Returns the reason for trusting the ledger if this call has made the ledger trusted.
+    /// Advances the rollback check. If the ledger becomes trusted now, returns the reason.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // This call records the time at which the clock is first confirmed, so it is made even while the ledger is trusted. If the trust
-        // is revoked later, the limits on signing count from that time.
+        // `confirmed_at` remembers when the clock was first confirmed. That time is needed if the trust is revoked later. So `confirmed_at`
+        // is called even while the ledger is trusted.
         let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
         if self.is_trusted() {
             return None;
@@ -274,6 +278,7 @@ impl Trust {
         if !is_wait_over {
             return None;
         }
+        // `covered_since` is set once enough peers vouch that they have seen all signatures since some time.
         let have_peers_vouched = self.covered_since.is_some();
         let reason = if have_peers_vouched {
             TrustReason::Peers(self.answered().collect())
@@ -300,12 +305,13 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // Attestations are accepted for an epoch. So even after the wait, a lost target in the previous epoch needs a floor in the ledger.
+        // The chain still accepts attestations of the previous epoch. So even after the wait, the ledger needs a floor if a lost
+        // attestation can be that recent.
         let is_target_recent = highest_lost.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // The floor depends on the clock, so nothing is stored or signed until the clock is confirmed.
+        // The floor depends on the clock, so it is not stored until the clock is confirmed. Without a `lost_bound`, nothing is signed.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -315,8 +321,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the latest time at which this node can have made a signature that is neither in the ledger nor in the peers' claims. Returns
-    /// `None` while no such time is known.
+    /// Returns a time after which no signature was lost, or `None` while no such time is known. A signature is *lost* if neither the ledger
+    /// nor a peer's claim has it.
     fn latest_time_of_lost_signature(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -325,9 +331,10 @@ impl Trust {
     ) -> Option<Time> {
         // First limit: the claims include every signature since `covered_since`. This limit does not hold if a claim is disputed.
         let limit_from_claims = if self.is_disputed { None } else { self.covered_since };
-        // Second limit: once the former process has ended, every signature comes from this process, and so is in the ledger.
-        let limit_from_start = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
-        earliest(limit_from_claims, limit_from_start)
+        // Second limit: once the former process has ended, every signature comes from this process, and so is in the ledger. The time of
+        // that end comes from the local clock, so this limit needs a confirmed clock.
+        let former_process_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
+        earliest(limit_from_claims, former_process_end)
     }
 
     /// Raises the floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
@@ -339,18 +346,21 @@ impl Trust {
         }
     }
 
-    /// Returns a time since which every signature of this node is included in the peers' claims. Returns `None` while too few peers have
+    /// Returns a time after which the peers have seen and reported every signature of this node. Returns `None` while too few peers have
     /// replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
             return None;
         }
+        // Either one honest peer has seen every signature, or all peers together have. Each is enough by itself, so the earlier time
+        // counts.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns the time since which f + 1 peers say that they have seen every signature of this node. One of these peers is honest.
+    /// Returns a time after which an honest peer has seen every signature of this node. That takes the word of f + 1 peers, because at
+    /// least one of them is honest.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -358,9 +368,9 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time since which every peer has been recording signatures, or `None` unless every peer has reported such a time.
+    /// Returns the time at which the last peer began to record signatures. Returns `None` unless every peer has reported its time.
     ///
-    /// A later signature that reached any honest peer is in that peer's claim, even if some connections had gaps.
+    /// After that time, a signature was recorded if it reached any honest peer. So gaps in single connections do not matter.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -370,26 +380,29 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time by which all former processes of this node had ended, or `None` while the node still has to wait for that.
+    /// Returns the time until which a former process of this node counts as running, or `None` while that time is unknown.
+    ///
+    /// This is the result of `assumed_process_end`, corrected for a clock that may have been slow at the start.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        let are_its_duties_over = now >= after(assumed_end, 2 * window.epoch_ns());
-        if are_its_duties_over {
+        // Two epochs after `assumed_end`, the duties of that time are over, and no correction is made.
+        let are_former_duties_over = now >= after(assumed_end, 2 * window.epoch_ns());
+        if are_former_duties_over {
             return Some(assumed_end);
         }
-        // `assumed_end` was measured before the clock was confirmed, so it is too early if the clock was slow. To be safe, the former
-        // process counts as running until at least one slot before the confirmation.
+        // A slow clock makes `assumed_end` too early. The time of the clock's confirmation is reliable, so the result is at most one slot
+        // before that time. If the clock was confirmed within a slot, `assumed_end` stands.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns when a former process of this node is assumed to have ended. Normally that is the time at which the check began.
+    /// Returns when a former process of this node is assumed to have ended. Normally that is the start of the rollback check.
     ///
-    /// The assumption is safe if the cluster tolerates a faulty node, because a node that runs twice counts as one. It is also safe if
-    /// enough peers have replied, because they would report a second process.
+    /// The former process may in fact still run. That makes this node faulty, which the cluster tolerates if f > 0. And if enough peers
+    /// have replied, they would report such a process.
     ///
-    /// In all other cases, the former process is assumed to run for one more epoch. The result is `None` during that epoch and the next,
-    /// so that this process signs nothing in them.
+    /// If neither holds, the former process is assumed to run for one more epoch. This process waits for that epoch and one more, and the
+    /// result is `None` meanwhile.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.covered_since.is_some();
@@ -412,14 +425,15 @@ impl Trust {
     /// Returns each validator's new floor, if a write to the ledger is due, and marks that write as under way. The caller must write the
     /// floors, and pass the outcome to [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock. Even if no write is due, the first call stores `now` as the
-    /// latest time at which another process can have signed.
+    /// Call this only while the peers' clocks agree with the local clock, because the floors depend on `now`.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
+        // A former process of this node can have signed only before this moment. The first call has the first reliable time, so that time
+        // is stored even if no write is due.
         let others_signed_until = *self.others_signed_until.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
@@ -437,8 +451,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether some peer claims an unconfirmed source epoch for the validator. The ledger confirms every source up to its own highest. So
-    /// do f + 1 peers, up to the highest source that they all claim.
+    /// Whether some peer claims an unconfirmed source epoch for the validator. A source is confirmed if the ledger has one at least as
+    /// high, or if f + 1 peers claim one at least as high.
     fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -446,24 +460,26 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's floor according to the peers' claims. `former` has the highest target and slot that an earlier process of
-    /// this node can have signed.
+    /// Returns the validator's floor according to the peers' claims. `former_bound` is the highest target and slot that an earlier process
+    /// of this node can have signed.
     ///
-    /// One peer's word is enough for a target or a slot up to `former`. A higher value needs f + 1 peers. The source always needs f + 1
-    /// peers, because a false source would block attestations for much longer.
-    fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
+    /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
+    ///
+    /// The source always needs f + 1 peers. A false target costs one epoch, but a false source would block attestations until the chain
+    /// finalizes that epoch.
+    fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
         let claimed_slots = claims().filter_map(|claim| claim.block).collect();
-        let believed_target = self.highest_believed(claimed_targets, former.last_target());
-        let believed_slot = self.highest_believed(claimed_slots, former.last_slot());
+        let believed_target = self.highest_believed(claimed_targets, former_bound.last_target());
+        let believed_slot = self.highest_believed(claimed_slots, former_bound.last_slot());
         let vote =
             believed_target.map(|target| AttestationEpochs { source: self.agreed_source(key), target });
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest epoch or slot that this node believes, given one claimed value per peer. One peer is believed up to `limit`.
-    /// Above that limit, f + 1 peers must agree.
+    /// Returns the highest epoch or slot that this node believes, given one claimed value per peer. Up to `limit`, the word of any single
+    /// peer is enough. Above `limit`, f + 1 peers must agree.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let on_one_peers_word = highest.min(limit);
@@ -485,9 +501,10 @@ impl Trust {
         claimed.into_iter().rev().nth(self.size.faults)
     }
 
-    /// Handles the outcome of the write that raises the floors, and returns what the peers' claims have revealed.
+    /// Finishes the write that [`Trust::take_floors`] has begun. Returns the signatures that peers have seen but the ledger lacked.
     ///
-    /// `outcome` lists the validators for which the ledger may have lacked signatures. It is `None` if the write has failed.
+    /// During the write, the ledger compares the new floors with its own records. `outcome` lists the validators whose records were lower,
+    /// or may have been. `outcome` is `None` if the write has failed, and the write is then retried.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -498,6 +515,7 @@ impl Trust {
             self.floor_write = FloorWrite::Due(now.plus_ms(RETRY_MS));
             return Found::default();
         };
+        // If the required floors have risen during the write, they have to be written too.
         let needs_second_write = self.floor_write == FloorWrite::UnderWayAndDue;
         self.floor_write = if needs_second_write { FloorWrite::Due(now) } else { FloorWrite::Done };
         if possibly_behind.iter().any(|validator| self.has_unconfirmed_source(validator)) {
@@ -508,25 +526,30 @@ impl Trust {
 
     /// Notes that a peer claims a higher source epoch than the ledger has, and that too few peers confirm the claim.
     ///
-    /// The claim may be true, so the ledger is no longer trusted. Two epochs after the start, however, the trust stays. A former process's
-    /// signatures no longer concern current duties by then.
+    /// If the claim is true, the ledger lacks an attestation of a former process. Such an attestation matters only for two epochs after the
+    /// rollback check began. Within that time, the ledger therefore loses its trust.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
+            // The ledger is trusted only while there is a reason to trust it.
             self.reason = None;
         }
     }
 
-    /// Returns the validators for which the ledger certainly lacked a signature, and the peers that have reported these signatures.
-    fn find_lost_signatures(&self, mut gaps: Vec<Behind>) -> Found {
-        gaps.retain(|gap| gap.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, gap)));
+    /// Picks from `candidates` the validators for which the ledger certainly lacked signatures that a peer claims to have seen. Also
+    /// returns the peers that make these claims.
+    fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
+        let mut behind = candidates;
+        behind.retain(|validator| {
+            validator.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, validator))
+        });
         let mut claimants = Vec::new();
         for (peer, claim) in &self.claims {
-            if gaps.iter().any(|gap| exceeds_ledger(claim, gap)) {
+            if behind.iter().any(|validator| exceeds_ledger(claim, validator)) {
                 claimants.push(*peer);
             }
         }
-        Found { behind: gaps, claimants }
+        Found { behind, claimants }
     }
 
     /// Returns the next time at which the check must run even if no input arrives.
@@ -545,7 +568,8 @@ impl Trust {
     }
 }
 
-/// Whether a peer's claim has a higher source, target or slot for the validator than the ledger had.
+/// Whether a peer claims a higher source, target or slot than `validator.ledger`. That field is the ledger's watermark from before the
+/// floors were raised.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     let in_ledger = validator.ledger;

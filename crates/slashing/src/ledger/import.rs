@@ -24,7 +24,7 @@ pub enum Strategy {
 /// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
-    /// Validators of the ledger whose history the file contained.
+    /// The validators that are in both the ledger and the file.
     pub validators: Vec<GroupKey>,
     /// Keys of the file that the ledger does not know. Nothing was imported for them.
     pub unknown: Vec<PublicKeyBytes>,
@@ -140,7 +140,8 @@ impl Merge {
         }
     }
 
-    /// Raises the floor to the highest record, imported or own, as a minimal database does.
+    /// Raises the floor to the highest epochs and slot found in the history or in the imported `records`. This is the minimal strategy of
+    /// EIP-3076.
     fn raise_to_watermark(&mut self, records: &[Record]) {
         let all = records.iter().map(|record| Watermark::of(record.what));
         let watermark = all.fold(self.history.watermark(), Watermark::raised_to);
@@ -187,7 +188,8 @@ impl Merge {
         for record in old {
             self.history.raise(Watermark::of(record.what));
         }
-        // Each recent record is compared with a copy of the history, so that the imported records are not compared with each other.
+        // The loop adds records to `self.history`. Only conflicts with the existing records matter here, so it compares with a copy from
+        // before the loop.
         let earlier_history = self.history.clone();
         for record in recent {
             let is_new = !earlier_history.holds(record);

@@ -139,7 +139,8 @@ impl Store for MemoryStore {
     }
 }
 
-/// Whether compaction deletes the record, because the floor alone refuses everything that conflicts with it.
+/// Whether the record is below the floor. The floor already refuses every message that conflicts with such a record, so compaction deletes
+/// the record.
 ///
 /// A record with exactly the floor's target or slot stays. Its signing root lets the ledger permit a repeat of that message.
 fn is_below(record: &Record, floor: &Floor) -> bool {

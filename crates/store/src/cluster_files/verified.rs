@@ -22,8 +22,8 @@ pub(crate) struct VerifiedMarker {
 }
 
 impl VerifiedMarker {
-    /// Computes the marker for a lock file with the content `json`. `with_wallets` tells whether the wallets' signatures are among the
-    /// checks.
+    /// Computes the marker which attests that the lock file with the content `json` has passed verification. `with_wallets` tells whether
+    /// that verification includes the signatures of the operators' wallets.
     pub(super) fn new(
         data: &DataDirectory,
         key: &NodeKey,

@@ -86,7 +86,8 @@ pub(super) fn publish(
     }
 }
 
-/// Checks that the directory is free and writable, and returns where its draft can be.
+/// Checks that the directory is missing or empty, and is writable. Returns where to put the *draft*, the temporary directory into which the
+/// content is written first.
 fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
     let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
         Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
@@ -100,7 +101,7 @@ fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace
     if has_old_draft && leftover == Leftover::Refuse {
         return Err(Error::Leftover { path: directory.join(names::DRAFT) });
     }
-    // Files beside an old draft come from the same killed run, and will be replaced.
+    // An old draft shows that an earlier run was killed. Any other files in the directory come from that run too, and will be replaced.
     let has_files = file_names.iter().any(|name| name != LOST_AND_FOUND);
     if has_files && !has_old_draft {
         return Err(Error::NotEmpty { path: directory.to_owned() });
@@ -177,14 +178,16 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
 
 /// Removes from the directory every permission that the draft lacks.
 ///
-/// That is impossible if another user owns the directory. The error is then ignored, and only their own permissions protect the files.
+/// If another user owns the directory, its permissions cannot be changed. That error is ignored. Each file is then protected only by the
+/// permissions of the file itself.
 fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
     const PERMISSION_BITS: u32 = 0o777;
     let directory_mode = fs::metadata(directory)?.permissions().mode();
     let draft_mode = fs::metadata(draft)?.permissions().mode();
     let common_permissions = directory_mode & draft_mode & PERMISSION_BITS;
-    let other_bits = directory_mode & !PERMISSION_BITS;
-    let private = common_permissions | other_bits;
+    // The rest of the mode, such as the setgid and sticky bits, stays unchanged.
+    let special_bits = directory_mode & !PERMISSION_BITS;
+    let private = common_permissions | special_bits;
     let _ = fs::set_permissions(directory, fs::Permissions::from_mode(private));
     Ok(())
 }
@@ -231,7 +234,8 @@ impl Draft {
 
 /// Empties a draft directory that a killed process has left behind.
 ///
-/// The directory itself stays. A successful run deletes it last, so its presence tells a later run that the files beside it are incomplete.
+/// The draft directory itself stays. The killed process may have moved some files from the draft into the target already. As long as the
+/// draft exists, a later run knows that the target is incomplete.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

@@ -36,7 +36,7 @@ pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     entries.into_iter().map(validator).collect()
 }
 
-/// Returns the JSON of a file with these validators.
+/// Returns the content of the file of former fee recipients. The JSON has each validator's current and former recipients.
 pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     let entry = |(key, config): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
 /// old node's file, and `in_effect` has the registrations that are in effect.
 ///
-/// Without this data, the successor would assume that these registrations have only just replaced the lock's. It would start a new grace
-/// period, and accept the lock's fee recipients for two more epochs.
+/// After a change of fee recipient, blocks may still pay the former recipient for two epochs. Without this data, the successor would assume
+/// that the change has only just happened. So it would accept the lock's original recipients for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

@@ -53,8 +53,10 @@ pub struct GasLimits {
 }
 
 impl PreferenceStore {
-    /// Reads the preferences that were published before the restart. Blocks may pay the fee recipients that these preferences name. So the
-    /// signatures are verified, to keep an altered file from redirecting fees.
+    /// Reads the preferences that were published before the restart.
+    ///
+    /// This node accepts a block that pays the fee recipient in such preferences. An altered file could therefore redirect fees, so the
+    /// signatures are verified.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
@@ -91,14 +93,14 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered gas limit, and the limit to request for its blocks. A limit that the operators have set explicitly
-    /// takes precedence over the network's scheduled limit.
+    /// Returns a validator's registered gas limit, and the limit to request for its blocks. If the registered limit is a default value, the
+    /// network's scheduled limit is requested instead.
     ///
     /// `changed` is the gas limit of a registration that has replaced the one in the cluster lock, if any. `scheduled` is the gas limit
     /// that the network has scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // A registration does not show whether the operators chose its gas limit, so a default value counts as not chosen.
+        // A registration does not show whether the operators chose its gas limit. Any value other than a default counts as their choice.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
@@ -111,9 +113,10 @@ impl PreferenceStore {
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
     ) -> Vec<SignedProposerPreferences> {
+        // The mutex around the file's path is held until the end, so that only one call writes the file at a time.
         let locked_path = self.0.file.lock();
         let mut known_preferences = self.0.preferred.lock();
-        // The previous slot's preferences are kept, because its block may still be in progress.
+        // The previous slot's block may still be in progress, so the preferences for that slot are kept.
         known_preferences.forget_before(Slot(now.0.saturating_sub(1)));
         let to_publish = complete
             .into_iter()
@@ -121,7 +124,7 @@ impl PreferenceStore {
             .collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
         let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
-        // The engine's task also locks the preferences, and must never wait for the disk. So only the path stays locked during the write.
+        // The engine's task also locks the preferences, and must never wait for the disk. So they are unlocked before the write.
         drop(known_preferences);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
         if let Some(path) = locked_path.as_ref()

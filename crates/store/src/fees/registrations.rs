@@ -58,7 +58,7 @@ impl Registrations {
         let task = tokio::task::spawn_blocking(move || -> Verdict {
             check(&lock)?;
             marker.write();
-            // The function is part of the result, so that nobody can list the registrations before they are verified.
+            // Only a successful verification hands out the closure `list_registrations`. So nobody can get unverified registrations.
             Ok(list_registrations)
         });
         let verdict = async move { task.await.expect("verifying does not panic") }.boxed().shared();
@@ -88,12 +88,13 @@ impl Registrations {
 
     /// Waits until the lock's registrations are verified, and returns the registrations in effect. Returns `None` if any is invalid.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
-        // A successful verification yields the function that lists the lock's registrations.
+        // The verification runs in the background. On success, its result is a closure that lists the lock's registrations.
         let list_registrations = self.verdict.clone().await.ok()?;
         let mut all = list_registrations();
-        let changed = self.changed();
-        all.retain(|held| !changed.contains_key(&GroupKey(held.message.pubkey)));
-        all.extend(changed.into_values());
+        // Where the operators have signed a newer registration, it replaces the one in the lock.
+        let newer = self.changed();
+        all.retain(|in_lock| !newer.contains_key(&GroupKey(in_lock.message.pubkey)));
+        all.extend(newer.into_values());
         Some(all)
     }
 

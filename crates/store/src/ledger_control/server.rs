@@ -113,7 +113,8 @@ async fn serve_one(
             let reply = if request.lock_hash == lock_hash {
                 execute_command(command, is_this_node, clock, ledger, lock_rotation).await
             } else {
-                // The client prints this text after the ledger's path, so "its" refers to the ledger.
+                // The client wants to change another cluster than the one that this node runs. It prints this text after the ledger's path,
+                // so "its" refers to the ledger.
                 Reply::Refused(format!(
                     "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
                 ))
@@ -123,7 +124,8 @@ async fn serve_one(
     }
 }
 
-/// Executes and logs a ceremony's command. While the node holds its own ceremony, commands of other processes may be refused.
+/// Executes and logs a ceremony's command. While this node takes part in a ceremony, other processes may only check for an expiry of the
+/// key shares. Their other commands are refused.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -140,17 +142,17 @@ async fn execute_command(
     reply
 }
 
-/// Returns a refusal if the node is in a ceremony of its own. Call this only for a command that comes from outside the node, and so belongs
-/// to another ceremony.
+/// Returns a refusal if the command could interfere with a ceremony that the node is running. Call this only for a command from outside the
+/// node, which belongs to another ceremony.
 ///
-/// A ceremony stores a last epoch in the ledger, but the ledger does not record which ceremony stored it. So a second ceremony could
-/// remove the first ceremony's last epoch, or mistake that epoch for its own.
+/// A ceremony stores an expiry epoch for the key shares in the ledger, but the ledger does not record which ceremony stored it. So a second
+/// ceremony could remove that expiry, or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
-    let only_checks_for_last_epoch = command == Command::Unchanged;
-    if only_checks_for_last_epoch {
+    // `Command::Unchanged` only asks whether an expiry is stored, so it is always allowed.
+    if command == Command::Unchanged {
         return None;
     }
-    // The node is in a ceremony exactly if the directory of its next lock names a suggestion.
+    // When the node begins a ceremony, it stores the ID of the suggested change. Without that ID, no ceremony is running.
     let suggestion = lock_rotation.suggestion()?;
     // The client prints this text after the ledger's path, so "its" refers to the ledger.
     Some(Reply::Refused(format!(

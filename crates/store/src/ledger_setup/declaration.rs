@@ -53,10 +53,10 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-/// Reads all signing histories that wait for their import into the ledger. `owner` names the ledger's network and validators, which are
-/// filled in where a file omits them.
+/// Reads all *declarations*: the files with signing histories that wait for their import into the ledger. `owner` names the ledger's
+/// network and validators, which are filled in where a file omits them.
 ///
-/// Also checks whether each file can be renamed, because a rename later marks the file as imported.
+/// After its import, a file has to be renamed. So this function also checks whether each file can be renamed.
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
     let declaration = |path: PathBuf| {
         let history = read(&path, owner)?;
@@ -66,16 +66,16 @@ pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declar
     find(data)?.into_iter().map(declaration).collect()
 }
 
-/// Reads one declared history, and checks that it can be imported into the owner's ledger.
+/// Reads a file with a signing history, and checks that it can be imported into the owner's ledger.
 fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     let mut declared = read_history(path)?;
-    // An empty history declares that none of the owner's validators has ever signed. It has no records that need a check.
+    // An empty history means that none of the owner's validators has ever signed. It has no records that need a check.
     if directory::is_empty_history(&declared) {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
         declared.add_never_signed(owner.validators.iter().map(|key| key.0));
         return Ok(declared);
     }
-    // A history that was declared before the network was known applies to the owner's network.
+    // The root is zero if the file was written before the network was known. Such a history applies to the owner's network.
     if declared.metadata.genesis_validators_root.is_zero() {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
     }
@@ -89,13 +89,15 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     let json = history.to_json();
     let replace = |place: &Path| {
         if exists(place)? {
-            // A file that cannot be marked as imported would be useless, even with new content.
+            // No validator may enter the ledger from a file that cannot be renamed after its import. So overwriting such a file is
+            // pointless.
             require_markable(place).map_err(|cause| Error::Write { path: place.to_owned(), cause })?;
         }
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
-    // The list always has the path next to the lock. A path next to the ledger follows, if the ledger is in another directory.
+    // The last candidate is tried separately, because its failure needs another error. There is always at least one candidate, the path
+    // next to the lock.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {
@@ -153,7 +155,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the error means that this user can never write there, as opposed to a temporary failure.
+/// Whether the error shows that a path is permanently unwritable for this user. `CrossesDevices` counts too, because it shows that the file
+/// is a mount point, which cannot be renamed.
 fn is_read_only(error: &io::Error) -> bool {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem};
     matches!(error.kind(), CrossesDevices | PermissionDenied | ReadOnlyFilesystem)

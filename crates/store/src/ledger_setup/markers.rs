@@ -17,7 +17,7 @@ use slashing::Interchange;
 use super::{declaration, declared, exists, read_history};
 use crate::{DataDirectory, Error, directory, names};
 
-/// Decides whether this start runs the doppelganger check. Call this before the ledger is created.
+/// Returns whether this start runs the doppelganger check. Call this before the ledger is created.
 ///
 /// An unfinished check continues. A new check begins only at the first start, and only if another client may still sign with the keys. A
 /// marker file then records that the check has begun.
@@ -25,15 +25,18 @@ use crate::{DataDirectory, Error, directory, names};
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
-    let unfinished_check = data.node_state().wait;
-    if unfinished_check.is_some() {
+    // `wait` is set while the node waits for a check to finish.
+    let has_unfinished_check = data.node_state().wait.is_some();
+    if has_unfinished_check {
         return Ok(true);
     }
     // The first start is the one that creates the ledger from a declared signing history.
     let has_ledger = exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Keys that were split, or that have attested before, may still be in use elsewhere. A history that reaches `now` does not count,
-    // because it may come from this cluster's old key shares, which still sign.
+    // Another client may still use keys that were split, or that have attested in the past.
+    //
+    // Attestations in the epoch `now` or later trigger no check. They may come from this cluster's own old key shares, and the check would
+    // mistake these shares for another client.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = !has_ledger && may_sign_elsewhere;
     if needs_check {
@@ -54,11 +57,11 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 /// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
 /// this before importing a history whose latest attestation has the target `last_target`.
 ///
-/// Another program may have split the keys, without writing Phalanx's file `keys-split`. The imported attestations are then the only sign
-/// that the keys have been in use elsewhere.
+/// Phalanx normally learns from its file `keys-split` that the keys were in use elsewhere. But another program may have split the keys
+/// without writing that file. The imported attestations are then the only sign.
 ///
-/// No check is requested if a node has already run here. Nor is one requested for a changed cluster. That cluster's old key shares sign
-/// until the handover, and the check would mistake them for another client.
+/// No check is requested if a node has already run here. Nor is one requested if the cluster has just made new key shares. The old shares
+/// sign until the handover, and the check would mistake them for another client.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -67,23 +70,24 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    // The history of a changed cluster reaches into the future, up to the handover.
+    // A ceremony for new key shares writes a history that reaches into the future, up to the handover.
     let is_from_changed_cluster = now.is_some_and(|current| last_target > current);
     if is_from_changed_cluster {
         return Ok(false);
     }
     let has_node_run = first_existing(traces_of_a_node(data))?.is_some();
-    if has_node_run || may_have_declared_changed_cluster(data, now)? {
+    if has_node_run || may_old_shares_still_sign(data, now)? {
         return Ok(false);
     }
     write_doppelganger_marker(data).map_err(declaration::advise_other_ledger_file)?;
     Ok(true)
 }
 
-/// Whether a signing history that already waits for its import may come from a changed cluster, whose old key shares still sign.
+/// Whether the cluster may just have made new key shares, so that its old shares still sign.
 ///
-/// That is ruled out only if all of the history's attestations are before the epoch `now`. An unknown `now` rules nothing out.
-fn may_have_declared_changed_cluster(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
+/// The sign of this is a history file that waits for its import, and has an attestation in the epoch `now` or later. If `now` is unknown,
+/// any attestation counts.
+fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
         if now.is_none_or(|current| last_target >= current) {
@@ -114,10 +118,11 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the history has attestations, and all of them are from before the epoch `now`. Such a history calls for a doppelganger check.
+/// Whether the history has attestations, and all of them are from before the epoch `now`. If so, the keys were in use elsewhere, and need a
+/// doppelganger check.
 ///
-/// A history that reaches `now` must not trigger the check. That history may come from a changed cluster whose old key shares still sign,
-/// and the check would mistake those shares for another client.
+/// Later attestations must not trigger the check. They may come from this cluster's own old key shares, which sign until new shares take
+/// over. The check would mistake the old shares for another client.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -134,8 +139,8 @@ const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFT
 /// Returns the path of a file that only Phalanx writes, if the directory has one. That may be the ledger, another file of a node, or a
 /// signing history that waits for its import.
 ///
-/// A directory with such a file must not get an empty ledger as if only Charon had run there. An earlier ledger may have been lost,
-/// together with an epoch after which the key shares must not sign.
+/// A directory in which only Charon has run may start with an empty ledger. A directory with such a file must not, because Phalanx's ledger
+/// may have been lost. An empty ledger would forget any expiry of the key shares.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -166,13 +171,14 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a directory in which Charon has run, so that the next start creates an empty ledger. A marker tells that start that the ledger
+/// Prepares a directory in which Charon has run, so that the next start creates an empty ledger. A marker file records that this ledger
 /// lacks Charon's signatures.
 ///
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // An empty history normally declares that the validators have never signed. Only the marker corrects that, so it is written first.
+    // Without the marker, an empty history means that the validators have never signed. The marker is written first, so that a crash
+    // between the two writes cannot leave the history alone.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }

@@ -31,7 +31,8 @@ pub struct FormerShares {
 }
 
 impl FormerShares {
-    /// Lists the node's archived keystores of former locks.
+    /// Lists the node's archived keystores. `present` is the hash of the lock that the node runs. An archive of that lock is listed only if
+    /// the operator has left the cluster.
     ///
     /// # Errors
     /// A directory cannot be read.
@@ -49,8 +50,8 @@ impl FormerShares {
         let archives: BTreeSet<PathBuf> =
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
-            // The present lock has an archive if a switch is half done, or if the operator has put a former lock back in place. The node
-            // still needs the shares in that archive, unless the operator has left the cluster.
+            // Even the running lock can have an archive: after an interrupted switch, or after the operator has gone back to this lock by
+            // hand. The node still needs these shares, unless the operator has left the cluster.
             let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
             if is_still_needed {
                 continue;

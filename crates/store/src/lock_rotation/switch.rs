@@ -42,9 +42,9 @@ impl LockRotation {
     /// Replaces the node's cluster lock and keystores with the next ones. The node must be stopped.
     ///
     /// # Errors
-    /// A file cannot be read or written. The next call resumes the switch.
+    /// A file cannot be read or written. The switch is then unfinished, and calling this function again resumes it.
     pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
-        // A file lock on the directory keeps a second process from switching at the same time.
+        // An operating system lock on the directory keeps a second process from switching at the same time.
         let directory_guard = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
         // An error is ignored, because some file systems do not support file locks.
         let _ = directory_guard.lock();
@@ -53,6 +53,8 @@ impl LockRotation {
         // overwritten the original.
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let replacement_proofs = ends::read(&paths.data, &former, key)?;
+        // The plan decides which file operations are needed. That depends on an interrupted earlier attempt, on whether the next lock comes
+        // from a backup, on whether the old shares expire, and on whether pending exits stay valid.
         let plan = Plan {
             has_begun: self.is_switching(),
             is_recovered: ledger_setup::exists(&self.directory.join(RECOVERED))?,
@@ -94,6 +96,7 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
+            // A lock's "end" is its replacement by another lock.
             Operation::StoreEnds { reports: add_own_report } => self.store_replacement_proofs(add_own_report),
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
@@ -107,7 +110,7 @@ impl Switching<'_> {
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
             Operation::NoteBegin(last_old_epoch) => recovery::note_begin(data, &self.next, last_old_epoch),
-            // The marker stores the old shares' last epoch, from which the new shares' first epoch follows.
+            // The file `FirstEpoch` marks the new shares as unused. It also records the epoch after which they take over.
             Operation::NoteUnused(last_old_epoch) => {
                 FirstEpoch::of(data).write(self.next.lock_hash, last_old_epoch)
             }
@@ -116,8 +119,7 @@ impl Switching<'_> {
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
-            // Carries the peers' watermarks and addresses over to the next lock, and deletes the old lock's suggestions.
-            Operation::CarryNotes => self.update_remaining_files(),
+            Operation::CarryNotes => self.carry_notes(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
                 self.lock_rotation.remove()?;
@@ -127,8 +129,10 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives the next lock without switching to it. Call this if the next lock only adds validators, and another change has replaced its
-    /// key shares meanwhile.
+    /// Archives the next lock without switching to it.
+    ///
+    /// A lock that only adds validators keeps the present key shares. If another change has replaced these shares meanwhile, that lock is
+    /// useless.
     fn put_next_away(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -139,15 +143,17 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Before the switch, the node signs a copy of each pending exit with its new key shares. This function deletes the unwanted copies. A
-    /// copy is wanted if `are_carried` is true, and the operator has not cancelled the original exit since.
+    /// Deletes the pending exits that must not survive the switch.
+    ///
+    /// The node has made a copy of each pending exit, signed with its new key shares. A copy is deleted if the operator has cancelled the
+    /// original since. `are_carried` is false if the new lock lowers the threshold, and all copies are then deleted.
     fn delete_unwanted_exits(&self, are_carried: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
             let is_wanted = are_carried && originals.has(key, copy.epoch);
             !is_wanted
         })?;
-        // The directory must exist even if it is empty, because it later replaces the directory with the old shares' exits.
+        // This directory later takes the place of the old directory of exits. So it must exist even if it is empty.
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
@@ -159,12 +165,16 @@ impl Switching<'_> {
         ends::write(&self.paths.data, &self.replacement_proofs)
     }
 
+    /// Moves the slashing ledger and its write-ahead log into the archive.
     fn archive_ledger(&self) -> Result<(), Error> {
         let ledger = self.paths.data.ledger();
         for suffix in ["", names::LEDGER_LOG_SUFFIX] {
-            let mut present = ledger.as_os_str().to_owned();
-            present.push(suffix);
-            rename_if_there(Path::new(&present), &self.archive.join(format!("{}{suffix}", names::LEDGER)))?;
+            let mut current_path = ledger.as_os_str().to_owned();
+            current_path.push(suffix);
+            rename_if_there(
+                Path::new(&current_path),
+                &self.archive.join(format!("{}{suffix}", names::LEDGER)),
+            )?;
         }
         sync_parent(&self.archive.join(names::LEDGER))?;
         sync_parent(ledger)
@@ -186,9 +196,11 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Updates the node's remaining files for the next lock. The peers' watermarks get the operators' new positions. The table of files
-    /// says which other files are moved into place or deleted.
-    fn update_remaining_files(&self) -> Result<(), Error> {
+    /// Carries the node's notes about its peers over to the next lock, and deletes the old lock's suggestions.
+    ///
+    /// The peers' watermarks are stored by operator position, so they are re-indexed for the next lock. `names::TABLE` says which other
+    /// files are moved into place or deleted.
+    fn carry_notes(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
         for row in names::TABLE {
@@ -237,8 +249,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     crate::directory::sync_directory(to)
 }
 
-/// Archives each password file whose keystore is gone, because the operator has moved that keystore by hand. The switch deletes the
-/// directory `from`, and would otherwise destroy the only copy of the password.
+/// Archives each password file in `from` that has no keystore beside it. The operator may have moved that keystore by hand. The switch
+/// deletes `from`, which would destroy the only copy of the password.
 fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();

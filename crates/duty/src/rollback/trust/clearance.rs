@@ -11,7 +11,7 @@ pub(crate) struct ChainTime {
 }
 
 impl ChainTime {
-    /// Caps the signatures that a peer claims to have seen: the epochs at `self.epoch`, and the block's slot at `self.slot`.
+    /// Limits a peer's claim to what is possible. Epochs are lowered to at most `self.epoch`, and the block's slot to at most `self.slot`.
     pub(super) fn cap_claim(self, seen: Watermark) -> Watermark {
         let vote = seen.vote.map(|vote| AttestationEpochs {
             source: vote.source.min(vote.target).min(self.epoch),
@@ -41,8 +41,9 @@ impl Clearance {
         match self {
             Clearance::Nothing => false,
             Clearance::Above(lost_bound, stored_floor) => {
+                // The ledger may have lost signatures. `lost_bound` is the highest epoch and slot that they can have.
                 let is_above_lost_signatures = lost_bound.allow(message);
-                // The bound is only in memory. Before the node signs, the ledger itself must refuse everything up to the bound.
+                // `lost_bound` is not stored on disk. So before the node signs, the ledger's floor must reach that bound.
                 let has_ledger_stored_bound = floor_covers_bound(stored_floor, lost_bound, message);
                 is_above_lost_signatures && has_ledger_stored_bound
             }

@@ -15,14 +15,15 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // A cluster with f = 0 cannot tolerate a node that runs twice. So a former process is assumed to sign for one more epoch. This
-        // process waits for that epoch and one further epoch before it signs.
+        // This estimate follows `assumed_process_end`. A former process may still run, which a cluster with f = 0 cannot tolerate. Such a
+        // cluster assumes that the former process ends after one epoch, and lets this process sign after two.
         let tolerates_no_fault = self.size.faults == 0;
         let former_process_end = if tolerates_no_fault { after(self.began, epoch_ns) } else { self.began };
         let signing_from = if tolerates_no_fault { after(former_process_end, epoch_ns) } else { self.began };
         let first_slot = window.slot_at(signing_from);
 
-        // The node signs only above the highest epoch and slot that the ledger may have lost. Until these are known, they are estimated.
+        // The ledger may have lost signatures, so the node signs only above their highest epoch and slot. That bound is estimated until it
+        // is known.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(former_process_end, window));
 
         // The check can withhold attestations for two epochs after the former process has ended.
@@ -38,10 +39,13 @@ impl Trust {
         })
     }
 
-    /// Counts the peers that have replied, and that were already watching this node one epoch before the check began.
+    /// Counts the useful replies. A reply is useful if the peer vouches that it has seen all of this node's signatures since at least one
+    /// epoch before the check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
-            self.vouches_since(peer).is_some_and(|since| after(since, window.epoch_ns()) <= self.began)
+            let Some(since) = self.vouches_since(peer) else { return false };
+            let one_epoch_later = after(since, window.epoch_ns());
+            one_epoch_later <= self.began
         };
         self.claims.keys().filter(has_seen_enough).count()
     }
