@@ -106,10 +106,9 @@ impl Commitment {
     /// [`Error::PublicKey`]: the share is zero. This never happens by chance, but a malicious dealer can cause it.
     pub fn share_key(&self, share: ShareIndex) -> Result<SharePublicKey, Error> {
         let coefficients: Vec<_> = self.0.iter().map(|point| point.0.into()).collect();
-        // The value at x is the sum of the coefficients, weighted with 1, x, x², …. A `Lagrange` can hold any list of weights, and
-        // `interpolate` computes the weighted sum.
-        let weights = Lagrange::of_coefficients(share.number(), coefficients.len());
-        let value = weights.interpolate::<G1>(&coefficients);
+        // The value at x is the sum of the coefficients, weighted with 1, x, x², ….
+        let powers = Lagrange::powers_of(share.number(), coefficients.len());
+        let value = powers.weighted_sum::<G1>(&coefficients);
         PublicKey::from_projective(&value).map(SharePublicKey)
     }
 

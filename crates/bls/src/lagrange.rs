@@ -35,7 +35,7 @@ impl Lagrange {
 
     /// Computes the weights 1, `x`, `x`², and so on, which evaluate a polynomial at `x` from its `count` coefficients. These are not
     /// Lagrange weights, but they are applied in the same way.
-    pub(crate) fn of_coefficients(x: u8, count: usize) -> Lagrange {
+    pub(crate) fn powers_of(x: u8, count: usize) -> Lagrange {
         let next_power = |weight: &i64| {
             weight.checked_mul(x.into()).filter(|next| next.unsigned_abs() < Digits::MAGNITUDE_LIMIT)
         };
@@ -47,6 +47,11 @@ impl Lagrange {
         let base = Scalar::from_u64(x.into());
         let weights = successors(Some(Scalar::from_u64(1)), |weight| Some(weight.multiply(&base)));
         Lagrange::Wide { weights: weights.take(count).collect() }
+    }
+
+    /// Multiplies each point by its weight, and returns the sum. This is the same computation as [`Self::interpolate`].
+    pub(crate) fn weighted_sum<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
+        self.interpolate::<C>(points)
     }
 
     /// Returns a polynomial's value at the x-coordinate for which these weights were computed. `points` are the polynomial's known values,

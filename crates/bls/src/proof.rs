@@ -63,7 +63,7 @@ pub fn are_proved(dealer: ShareIndex, claims: &[(&Commitment, &Proof)]) -> Vec<b
     results
 }
 
-/// Returns the sum that recovers a proof's public nonce: R = response·G − challenge·A₀, where A₀ is the commitment's first point.
+/// Returns the unevaluated terms of the proof's public nonce R = response·G − challenge·A₀. A₀ is the commitment's first point.
 fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     let zero = Scalar::from_u64(0);
     let point = commitment.constant().0.into();

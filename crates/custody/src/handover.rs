@@ -52,11 +52,11 @@ pub fn execute<S: Store>(
     Ok(match command {
         // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
+        Command::SignedUpTo if ledger.handover().is_some() => require_no_promise(ledger),
         // The shares may still sign in the current epoch, so never report an earlier epoch.
-        Command::SignedUpTo => match require_no_promise(ledger) {
-            Reply::Done => Reply::SignedUpTo(ledger.signed_up_to(slots_per_epoch).max(clock.current_epoch())),
-            refused => refused,
-        },
+        Command::SignedUpTo => {
+            Reply::SignedUpTo(ledger.signed_up_to(slots_per_epoch).max(clock.current_epoch()))
+        }
         Command::Promise(last) => {
             let outcome = ledger.promise_handover(Handover { last_epoch: last, slots_per_epoch })?;
             match outcome {
@@ -64,7 +64,7 @@ pub fn execute<S: Store>(
                 Err(latest_signed_epoch) => Reply::Late(latest_signed_epoch),
             }
         }
-        // Release the key shares from their last epoch, by withdrawing the promise.
+        // Withdraw the promise, so that the shares no longer expire.
         Command::Release => {
             ledger.withdraw_handover()?;
             Reply::Done
@@ -72,7 +72,7 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command after the key shares have got a permanent last epoch, from a proof that their cluster lock was replaced.
+/// Executes a command once the lock is proven to be replaced. The shares' last epoch is then permanent.
 ///
 /// `Release` reports success, but changes nothing. `Promise(last)` gets the reply `Late` if the shares have signed after the epoch `last`.
 /// They may have done so before the proof arrived.

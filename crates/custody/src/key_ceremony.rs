@@ -89,8 +89,7 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the key shares that the ceremony has made, as an opaque [`NodeShares`]. The caller must never see the secret keys. The
-    /// shares are therefore removed from [`Output::Store`], and handed out here instead.
+    /// Returns the new key shares as an opaque [`NodeShares`]. [`Output::Store`] omits them, because it would expose the secret keys.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }

@@ -224,8 +224,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             |earlier: &Behind| certainly_behind.iter().any(|behind| behind.key == earlier.key);
         self.unreported.retain(|earlier| !is_superseded(earlier));
         self.unreported.extend(certainly_behind);
-        // `reconcile` writes the marks, and returns the same validators again. It also returns uncertain cases, where an earlier call may
-        // have raised a target epoch without its source epoch. Add only the uncertain cases.
+        // `reconcile` writes the marks, and returns the validators that are certainly or possibly behind. The certain ones were added
+        // above.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         self.unreported.extend(reconciled.into_iter().filter(|behind| !behind.is_certain()));
         for (key, mark) in seen {
@@ -250,7 +250,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Records the last epoch in which the key shares may sign. A later call can only lower that epoch.
     fn expire(&mut self, requested: Epoch, present: Present) {
         let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
-        // The ledger describes any last epoch with a `Handover`, whether or not a ceremony has set it.
+        // The ledger stores an expiry as a `Handover`.
         let expiry = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
         self.expiry = Some(expiry);
         // A failed write is safe: it closes the ledger, and `restore` records the last epoch before the ledger is used again.
@@ -334,7 +334,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 /// honest peer never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
-    // An honest node cannot exceed this target epoch or this block slot before `one_epoch_ahead`.
+    // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.
     let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
     let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
         source: epochs.source.min(limits.last_target()),

@@ -54,9 +54,9 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // `permit_again` looks up the items that are already recorded.
+        // Permit every validator whose item the ledger has already recorded.
         let recorded = ledger.permit_again(request)?;
-        // Signing requires a record on disk. This store writes every record to disk, so all recorded items may be signed.
+        // No further filter is needed, because this store's records are durable.
         let may_sign = |_: &GroupKey| true;
         Ok(SigningPermit::new(&recorded, may_sign))
     }
@@ -66,9 +66,9 @@ impl LedgerStore for SqliteStore {
 /// signature.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        let recorded = ledger.permit_again(request)?;
-        // Signing requires a record on disk, and this store has none. So the permit grants nothing, and only passes the refusals on.
+        let verdicts = ledger.permit_again(request)?;
+        // This store writes nothing to disk, so grant nothing, and return only the refusals.
         let may_sign = |_: &GroupKey| false;
-        Ok(SigningPermit::new(&recorded, may_sign))
+        Ok(SigningPermit::new(&verdicts, may_sign))
     }
 }

@@ -47,8 +47,9 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Asks the caller to encode one of our announcements. The caller's answer goes to [`Self::begin`], which collects the endorsements.
-    pub(crate) fn request_encoding(&mut self, content: Announcement, out: &mut Vec<Output>) {
+    /// Begins to broadcast one of our announcements, by asking the caller to encode it. The caller's answer goes to [`Self::begin`], which
+    /// collects the endorsements.
+    pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
     }

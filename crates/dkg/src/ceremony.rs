@@ -167,10 +167,8 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether the other operators can complete the lock without any further signature from this node.
-    ///
-    /// That is so once this node has signed the lock. A node that is leaving the cluster never signs, so it only has to reach
-    /// [`Stage::NodeSignatures`].
+    /// Whether this node has signed the lock, or is leaving and has reached [`Stage::NodeSignatures`]. The others can then complete the
+    /// lock without it.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -307,7 +305,7 @@ impl Ceremony {
         }
     }
 
-    /// Returns the operators whose key shares have yet to sign in the current stage.
+    /// Returns the operators whose key shares have yet to sign in the current stage. The list may be partial.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
@@ -318,8 +316,7 @@ impl Ceremony {
         if self.is_leaving() {
             return Vec::new();
         }
-        // Each object has its own list of missing signers. The longest list stands in for all of them, although it may leave some operators
-        // out. It is empty only if no signature is missing.
+        // Return the longest per-object list. It may omit operators, but is empty only when all have signed everything.
         let objects = self.objects_to_sign();
         let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()
@@ -396,7 +393,7 @@ impl Ceremony {
             // The last epoch is computed from the old operators' reports of their latest signed epochs. Begin to broadcast our report, and
             // check the reports that have arrived.
             if let Some(report) = self.handover.report(&self.plan, session) {
-                self.announcements.request_encoding(report, out);
+                self.announcements.begin_broadcast(report, out);
             }
             self.handover.check(session)?;
         }
@@ -453,7 +450,7 @@ impl Ceremony {
             self.plan.key.sign(&self.draft.hash().0).to_vec()
         };
         self.node_signatures.insert_if_absent(self.plan.me(), signature.clone());
-        self.announcements.request_encoding(Announcement::NodeSignature(signature), out);
+        self.announcements.begin_broadcast(Announcement::NodeSignature(signature), out);
     }
 
     /// Verifies the node signature of each operator of the new lock, and returns these signatures in the operators' order. An operator that

@@ -43,11 +43,11 @@ impl KeyGeneration {
     ) -> Result<(), bls::Error> {
         match self {
             KeyGeneration::Frost(frost) => {
-                announcements.request_encoding(frost.deal(seed)?, out);
+                announcements.begin_broadcast(frost.deal(seed)?, out);
                 out.extend(plan.others().map(|to| Output::Shares { to, shares: frost.shares_for(to) }));
             }
             KeyGeneration::Pedersen(pedersen) => {
-                announcements.request_encoding(pedersen.announce_key(plan, seed)?, out)
+                announcements.begin_broadcast(pedersen.announce_key(plan, seed)?, out)
             }
         }
         Ok(())
@@ -64,7 +64,7 @@ impl KeyGeneration {
         match self {
             KeyGeneration::Frost(frost) => {
                 if let Some(keys) = frost.compute()? {
-                    announcements.request_encoding(keys, out);
+                    announcements.begin_broadcast(keys, out);
                 }
                 frost.is_agreed()
             }

@@ -145,11 +145,11 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // An excess message fails the ceremony. Dropping it and waiting for a resend would not survive a crash. The journal records only
-        // the first copy of a message, and the replay would drop that copy again.
+        // Fail instead of dropping an excess message: a resend is not journaled, so after a crash the replay would lose the message for
+        // good.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
-            // Despite its name, this cause covers any message that the sender is not allowed to send.
+            // `OperatorIndex` is the cause for any unexpected message.
             return Err(Cause::OperatorIndex);
         }
         self.early_messages.push((from, message));
@@ -247,7 +247,7 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        // Our ephemeral public key is among `keys`, so this node has already drawn the matching secret.
+        // Our secret is generated together with our public key, which is among `keys`.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
         // Handle the messages that were queued while a key was missing.
@@ -259,7 +259,7 @@ impl Pedersen {
     }
 
     /// Returns the operators that the current batch is waiting for. The batch waits first for their protocol messages, and then for their
-    /// public key shares. Fails if a peer has announced other public key shares than we computed.
+    /// public key shares. Fails if a peer has announced key shares that differ from ours.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
         if let Some(instance) =
             self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
@@ -275,8 +275,8 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // An expected key is absent. If the peer has nevertheless announced enough keys, then one of them must be wrong. This does not
-            // apply to a leaving peer, which gets no share.
+            // The peer's keys do not match ours. If it has sent all keys of this batch, one is wrong, unless it is leaving and gets no
+            // share. Otherwise keep waiting.
             let has_announced_enough = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_announced_enough && gets_share {

@@ -56,8 +56,8 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// The signatures of `threshold` operators have to be decompressed, which is slow (see [`is_in_quorum`]). This node is idle after it
-    /// has signed. So from then on, this function decompresses those operators' signatures as they arrive.
+    /// Decompression is slow. So once this node has signed and is idle, sets from the quorum (see [`is_in_quorum`]) are decompressed on
+    /// arrival.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -180,8 +180,7 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // Decode the remaining operators' signatures with a shortcut. The quorum's signatures determine what each of them must be.
-        // `decode_set` computes that value and compares it with the received bytes, which is faster than decompressing the bytes.
+        // `decode_set` interpolates each remaining signature from the quorum's and compares the bytes, which is faster than decompressing.
         let quorum_partials = Some(partials.as_slice());
         let other_results: Vec<_> = others
             .into_iter()

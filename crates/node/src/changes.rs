@@ -62,6 +62,10 @@ const TICK: Duration = Duration::from_millis(500);
 /// The pause before the node retries after a local failure, such as a disk error.
 const RETRY: Duration = Duration::from_secs(10);
 
+const LIFECYCLE_TASK: &str = "the task of the node's life";
+
+const PROOF_AND_BACKUP_EXCHANGE_TASK: &str = "the task that exchanges ends and parcels";
+
 /// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
 /// node's duties. `brake` carries the engine's latest state of the brake, which halts signing after a slashing.
 pub(crate) fn tasks(
@@ -77,16 +81,15 @@ pub(crate) fn tasks(
     [
         (
             // This task runs the node lifecycle, which decides when to restart, to switch to a new cluster lock, or to stop.
-            "the task of the node's life",
+            LIFECYCLE_TASK,
             opened_recovery.clone().then(|protocol| lifecycle::run(protocol, brake, engine)).boxed(),
         ),
         ("the task that follows suggested changes", opened_recovery.clone().then(follow_suggestions).boxed()),
         (
             // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares.
             //
-            // `recovery::run` returns if it cannot set up its networking. A task that ends would stop the node, so this task then waits
-            // forever.
-            "the task that exchanges ends and parcels",
+            // If `recovery::run` returns (network setup failed), stay pending: the node stops when any task ends.
+            PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
         ("the task that serves invitations", invitations::serve(context).map(|never| match never {}).boxed()),
@@ -190,18 +193,16 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators have received signatures of exits through a suggested change.
-    ///
-    /// These signatures stay valid forever. But the list of suggested changes (the *board*) is deleted when the node moves to the next
-    /// cluster lock, so a separate record is needed.
+    /// Records which operators hold signed exits. The signatures never expire, so the record must outlive the board (the list of suggested
+    /// changes), which is deleted at the next lock.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
             if self.recorded.contains(&entry.id) {
                 continue;
             }
-            let Some(holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
-            let addition = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
+            let Some(exit_holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
+            let addition = ExitRecord::of(exit_holder, &entry.content().signed_exits(board.lock()));
             crate::exit_record::note(&self.recovery.context.config.data, &addition);
             self.recorded.insert(entry.id);
         }
@@ -251,7 +252,7 @@ impl Changes<'_> {
     /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
-        let is_unconfined = self.recovery.context.open.is_some();
+        let is_unconfined = self.recovery.context.unconfined_reason.is_some();
         if !is_unconfined {
             return Ok(());
         }

@@ -186,12 +186,13 @@ impl Keeper {
     /// Signals that the node has read its files and bound its ports. Sends no signal if another process uses the ledger, because the node
     /// will then fail to open the ledger.
     fn signal_prepared(&self) {
-        let is_ledger_ours = self.opened.get().is_some();
-        let is_used_by_other = !is_ledger_ours && custody::SqliteStore::is_in_use(self.config.data.ledger());
+        let has_opened_ledger = self.opened.get().is_some();
+        let is_used_by_other =
+            !has_opened_ledger && custody::SqliteStore::is_in_use(self.config.data.ledger());
         if is_used_by_other {
             return;
         }
-        // Nothing is aborted here. Cancelling the token only wakes the task that waits for the signal.
+        // Cancelling the token is the signal.
         self.prepared.cancel();
     }
 
@@ -296,8 +297,7 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
-            // `uses` and `reports` only count these two kinds of event. Raising either counter wakes the node, which waits for any change
-            // of the progress.
+            // The node wakes on any change of `progress`. The two counters exist only to cause such a change.
             let notify_of_usable_shares = || sender.send_modify(|progress| progress.uses += 1);
             let notify_of_log_line = || sender.send_modify(|progress| progress.reports += 1);
             let has_any_share = keystores.decrypt(notify_of_usable_shares, notify_of_log_line);
@@ -349,8 +349,8 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // `keys.recipients` selects the backups that a parcel is made for. The selection is wider if an old parcel exists and has to be
-        // replaced. The keeper cannot rule that out, because the old parcel may be stored only at a peer. So assume that one exists.
+        // More backups qualify when a parcel replaces an older one. A peer may hold an older one without our knowledge, so allow those
+        // backups too.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -416,14 +416,15 @@ pub(crate) fn read_files(
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
-    // A trial in a Charon node's directory takes neither branch. It must not write, and so cannot make `require` pass.
-    if !begins_after_charon(config)? {
-        ledger_setup::require(&config.data)?;
-    } else if !is_trial {
-        // The node takes over from Charon, and has no ledger yet. Declare on disk that a new ledger may be created, or else `require` would
-        // fail.
-        ledger_setup::declare_after_charon(&config.data)?;
-        ledger_setup::require(&config.data)?;
+    match (begins_after_charon(config)?, is_trial) {
+        (false, _) => ledger_setup::require(&config.data)?,
+        // The node takes over from Charon, and has no ledger yet. Declare on disk that a new ledger may be created.
+        (true, false) => {
+            ledger_setup::declare_after_charon(&config.data)?;
+            ledger_setup::require(&config.data)?;
+        }
+        // A trial must not write the declaration, so skip `require`, which would fail without it.
+        (true, true) => {}
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);
     config.validator_keys_dir.as_deref().map(read).transpose()

@@ -27,6 +27,14 @@ impl Random {
     }
 }
 
+/// The claim that a signer has signed a message. `signer` and `message` are indices.
+#[derive(Clone, Copy)]
+struct Claim {
+    signer: usize,
+    message: usize,
+    signature: blst_p2,
+}
+
 /// Keys, and their signatures of every message.
 struct Signers {
     hashes: Vec<HashedMessage>,
@@ -47,12 +55,12 @@ impl Signers {
         }
     }
 
-    /// Whether the claims pass one batch check. Each claim is a signer's index, a message's index and a signature.
-    fn passes_batch_check(&self, claims: &[(usize, usize, blst_p2)], seed: [u8; 32]) -> bool {
+    /// Whether the claims pass one batch check.
+    fn passes_batch_check(&self, claims: &[Claim], seed: [u8; 32]) -> bool {
         let mut verifier = Verifier::new(Some(Coefficients::new(seed)));
-        let signatures = G2::to_affine(&claims.iter().map(|(.., signature)| *signature).collect::<Vec<_>>());
+        let signatures = G2::to_affine(&claims.iter().map(|claim| claim.signature).collect::<Vec<_>>());
         let mut entries = Vec::new();
-        for (&(signer, message, _), signature) in claims.iter().zip(signatures) {
+        for (&Claim { signer, message, .. }, signature) in claims.iter().zip(signatures) {
             entries.push(Entry {
                 key: self.keys[signer],
                 message: verifier.message_with(MESSAGES[message], Some(&self.hashes[message])),
@@ -96,10 +104,14 @@ fn a_wrong_signature_is_never_accepted() {
         // Every hundredth batch has at least 40 signatures, so that the batched subgroup check is tested too.
         let size = if number % 100 == 0 { 40 + random.below(10) } else { 3 + random.below(5) };
         let message_count = if number % 10 == 0 { MESSAGES.len() } else { 1 };
-        // A claim is (signer, message, signature). All claims are valid at first.
-        let mut claims: Vec<(usize, usize, blst_p2)> = (0..size)
+        // All claims are valid at first.
+        let mut claims: Vec<Claim> = (0..size)
             .map(|signer| (signer, random.below(message_count)))
-            .map(|(signer, message)| (signer, message, signers.signatures[signer][message]))
+            .map(|(signer, message)| Claim {
+                signer,
+                message,
+                signature: signers.signatures[signer][message],
+            })
             .collect();
         if number % 200 == 0 {
             // The batch must pass while its `size` signatures are still valid.
@@ -112,14 +124,16 @@ fn a_wrong_signature_is_never_accepted() {
         // Falsify the batch. Three of the ways add *offsets* to signatures. The offsets of a `Pair` or a `Triple` cancel out in a plain
         // sum, so only the batch's random factors can expose them. Those of a `WeightedPair` could cancel out if the factors were small.
         let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
-        let mut add = |at: usize, offset: &blst_p2| claims[at].2 = points::sum(&claims[at].2, offset);
+        let mut add = |at: usize, offset: &blst_p2| {
+            claims[at].signature = points::sum(&claims[at].signature, offset);
+        };
         let negate = |point: &blst_p2| minus(&blst_p2::default(), point);
         match way {
             Wrong::OtherMessage => {
-                let (signer, message, _) = claims[first];
-                claims[first].2 = signers.signatures[signer][(message + 1) % 3];
+                let Claim { signer, message, .. } = claims[first];
+                claims[first].signature = signers.signatures[signer][(message + 1) % 3];
             }
-            Wrong::OtherKey => claims[first].2 = signers.signatures[second][claims[first].1],
+            Wrong::OtherKey => claims[first].signature = signers.signatures[second][claims[first].message],
             Wrong::Pair => {
                 add(first, &offsets[0]);
                 add(second, &negate(&offsets[0]));
@@ -127,7 +141,7 @@ fn a_wrong_signature_is_never_accepted() {
             Wrong::Triple => {
                 add(first, &offsets[0]);
                 add(second, &offsets[1]);
-                add(third, &minus(&negate(&offsets[0]), &offsets[1]));
+                add(third, &negate(&points::sum(&offsets[0], &offsets[1])));
             }
             Wrong::WeightedPair => {
                 add(first, &times(&offsets[0], 1 + random.below(4) as u64));
@@ -159,7 +173,10 @@ fn errors_cancel_out_only_for_a_known_seed() {
         let first_forged = points::sum(&first, &times(error, second_coefficient));
         let second_forged = minus(&second, &times(error, first_coefficient));
         // Signers 0 and 1 both claim to have signed message 0.
-        let claims = [(0, 0, first_forged), (1, 0, second_forged)];
+        let claims = [
+            Claim { signer: 0, message: 0, signature: first_forged },
+            Claim { signer: 1, message: 0, signature: second_forged },
+        ];
         assert!(signers.passes_batch_check(&claims, known), "made for this seed");
         let mut near = known;
         near[random.below(32)] ^= 1 << random.below(8);

@@ -52,8 +52,9 @@ pub(super) fn invert_all(values: &mut [blst_fp2]) {
     let mut inverse = invert(&product);
     // Going backwards, `inverse` is the inverse of the product of all values up to and including `value`.
     for (value, prefix_product) in others.iter_mut().zip(&prefix_products).rev() {
-        // Multiplying by the earlier values leaves the inverse of `value`. Multiplying by `value` gives the next round's `inverse`.
-        (*value, inverse) = (multiply(&inverse, prefix_product), multiply(&inverse, value));
+        let inverse_of_value = multiply(&inverse, prefix_product);
+        inverse = multiply(&inverse, value);
+        *value = inverse_of_value;
     }
     *first = inverse;
     erase(&mut prefix_products);

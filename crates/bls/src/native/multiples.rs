@@ -78,16 +78,13 @@ impl Multiples<G2> {
         let mut terms = sums.clone();
         let mut inverses = vec![blst_fp2::default(); secrets.len()];
         // The bitwise OR of each secret's digits so far. While this value is zero, the secret's sum is the identity.
-        let mut lower_digits = Zeroizing::new(vec![0_i8; secrets.len()]);
+        let mut digits_or = Zeroizing::new(vec![0_i8; secrets.len()]);
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The difference of the x-coordinates will be inverted, so it must not be zero. The identity is stored as (0, 0), and no
-                // other point of the subgroup has x = 0. So the difference is zero only for equal or opposite points.
-                //
-                // At these places, the sum and the term are equal or opposite only if both are the identity. A dummy point then stands in
-                // for the sum.
-                let are_both_identities = lower_digits[index].ct_eq(&0) & digits[place].ct_eq(&0);
+                // The x-difference gets inverted, so it must not be zero. Before the last place it is zero only if sum and term are both
+                // the identity; use a dummy sum then.
+                let are_both_identities = digits_or[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);
                 // Store the difference for now. `invert_all` below replaces it with its inverse.
@@ -95,9 +92,9 @@ impl Multiples<G2> {
             }
             field::invert_all(&mut inverses);
             for (index, digits) in digit_lists.iter().enumerate() {
-                let are_identities = [lower_digits[index].ct_eq(&0), digits[place].ct_eq(&0)];
+                let are_identities = [digits_or[index].ct_eq(&0), digits[place].ct_eq(&0)];
                 sums[index] = add_affine([&sums[index], &terms[index]], &inverses[index], are_identities);
-                lower_digits[index] |= digits[place];
+                digits_or[index] |= digits[place];
             }
         }
         let add_last_place = |(sum, digits): (_, &[i8; PLACES])| {

@@ -71,8 +71,8 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // Allow `connect` with an address of at most the size of an IP address. The filter can see only the address's length, and not its
-        // content. A library passes a longer address for a Unix socket, so that call goes to the handler, and the broker connects instead.
+        // The filter sees only the address's length. IP addresses are short, and pass. Libraries pass a full `sockaddr_un`, which is
+        // longer, so it is trapped and the broker connects.
         //
         // An intruder gains nothing by passing a short Unix address, because this process cannot get an unconnected Unix socket. Those from
         // `socketpair` and from the broker are already connected.

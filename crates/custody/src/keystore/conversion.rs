@@ -204,10 +204,11 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     // Move each copy over the old file of the same name.
     for (file, copy) in files.iter().zip(&copies) {
         rename(copy, &same_name_in(file, directory))?;
-        // If a new keystore has no password file, remove the old keystore's password file. If `file` is itself a password file, `password`
-        // is the same path, and nothing is removed.
+        // If a new keystore has no password file, remove the old keystore's password file.
         let password = file.with_extension("txt");
-        if !password.exists() {
+        let is_keystore = *file != password;
+        let lacks_password_file = is_keystore && !password.exists();
+        if lacks_password_file {
             let old = same_name_in(&password, directory);
             ignore_not_found(fs::remove_file(&old), &old)?;
         }

@@ -28,7 +28,8 @@ impl Passphrase {
         Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
     }
 
-    /// Reads a password file. Whitespace is kept, because it may belong to the password. Line ends and a byte order mark have no effect.
+    /// Reads a password file. Spaces are part of the password. A byte order mark is removed here, and line ends are removed later by
+    /// `normalized`.
     ///
     /// # Errors
     /// The file cannot be read, is too long, or is not text.

@@ -24,7 +24,7 @@ pub(super) fn session<'a>(
         walker.put_bytes(&key.to_bytes());
         walker.merkleize(start);
     }
-    // `merkleize_list` fails only if the list is longer than its limit. Here both are `count`, so it cannot fail.
+    // This cannot fail, because the limit equals the length.
     walker.merkleize_list("nodes", list, count, count).expect("the list is as long as it is");
     walker.root()
 }

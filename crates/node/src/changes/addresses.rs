@@ -142,7 +142,7 @@ impl AddressFile {
     /// no longer be used. The new file has two parts:
     ///
     /// - the outdated entries of the flag;
-    /// - the addresses of the operators that stay, except those that a valid entry of the flag provides.
+    /// - the addresses of the remaining operators. An address is left out if `--p2p-peers` has it in an entry that is not outdated.
     fn after_change(&self, flag: &[PeerAddress], before: &[Operator], after: &[Operator]) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);

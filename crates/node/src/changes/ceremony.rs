@@ -26,6 +26,8 @@ use crate::keeper::protection;
 /// The pause before the node resumes a ceremony after an error.
 const RETRY: Duration = Duration::from_secs(30);
 
+const NEEDS_NO_CEREMONY: &str = "the change needs none";
+
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
     /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
@@ -33,6 +35,16 @@ pub(super) enum Ended {
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
+}
+
+/// What follows from one run of the ceremony's task.
+enum Outcome {
+    /// This node has the new lock.
+    NewLock,
+    /// The ceremony can resume after an error, and another attempt is scheduled.
+    Retry,
+    /// The ceremony has ended without a new lock for this node.
+    NoLock(Ended),
 }
 
 /// This node's state of a key ceremony. While no ceremony has begun, `suggestion` is `None`.
@@ -107,7 +119,7 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // If this node has missed the end of the ceremony, its operator can supply the new lock by hand, as the file `finished_lock()`.
+        // The operator can copy the new lock here by hand if this node missed the ceremony's end.
         let has_supplied_lock = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
             return self.poll_task(has_supplied_lock);
@@ -126,6 +138,7 @@ impl Ceremony {
             match entry.state(unix_now()) {
                 // The ceremony has no journal because it has yet to start. It is started below.
                 State::Agreed => {}
+                // The change was carried out, so the ceremony has not failed, although this node lacks the new lock.
                 State::Done => return None,
                 _ => return Some(Ended::Failed),
             }
@@ -164,7 +177,10 @@ impl Ceremony {
         self.running = None;
         // A task that has panicked is started again by the next poll.
         let Ok(result) = joined else { return None };
-        self.handle_result(result)
+        match self.handle_result(result) {
+            Outcome::NoLock(ended) => Some(ended),
+            Outcome::NewLock | Outcome::Retry => None,
+        }
     }
 
     /// Whether the ceremony has left neither a journal from which to resume, nor a new lock.
@@ -176,13 +192,11 @@ impl Ceremony {
         self.context.lock_rotation().output().exists()
     }
 
-    /// Handles the result of the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node.
-    ///
-    /// Returns `None` in two cases: the node has the new lock, or the ceremony can resume after an error. In the second case, another
-    /// attempt is scheduled.
-    fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
+    /// Handles the result of the ceremony's task. After an error, schedules another attempt if the ceremony can resume.
+    fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Outcome {
         let error = match result {
-            Ok(ended) => return ended,
+            Ok(None) => return Outcome::NewLock,
+            Ok(Some(ended)) => return Outcome::NoLock(ended),
             Err(error) => error,
         };
         let why = match &error {
@@ -198,20 +212,21 @@ impl Ceremony {
                 why,
                 "the ceremony has ended, and nothing has changed. The node goes on as before"
             );
-            return Some(Ended::Failed);
+            return Outcome::NoLock(Ended::Failed);
         }
         self.resume_at = Instant::now() + RETRY;
         let previous_text = self.text.lock().replace(why.clone());
         if previous_text.as_ref() != Some(&why) {
             tracing::error!(topic = "change", why, "the ceremony stands still, and the node keeps trying");
         }
-        None
+        Outcome::Retry
     }
 }
 
 /// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
 ///
-/// If nobody has the lock, all operators must run `phalanx slashing resume --no-new-shares` before any node starts again.
+/// If nobody has the lock, every operator must stop their node and run `phalanx slashing resume --no-new-shares`. The nodes may restart
+/// only after everyone has run it.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -243,7 +258,7 @@ async fn take_part(
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &status_text);
-    // This second token would only interrupt the ceremony, without giving it up. The caller does that by aborting this task instead.
+    // Unlike `call_off`, this token only pauses the ceremony. It is unused, because the caller pauses by aborting this task.
     let never_cancelled = CancellationToken::new();
     let outcome = ceremony::in_subprotocol(options, subprotocol, &mut report, never_cancelled).await?;
     let has_new_lock = outcome.is_some();
@@ -350,15 +365,13 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // A ceremony that has begun must always be able to resume, because only a running ceremony can be called off. So check only a new
-    // ceremony.
+    // Skip the check when resuming: if it failed, the ceremony could neither finish nor be called off.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
     }
     let Some(change) = content.ceremony().map_err(|why| ceremony_error(&why))? else {
-        // This kind of change leaves the cluster lock as it is, so it needs no ceremony.
-        return Err(ceremony_error(&"the change needs none"));
+        return Err(ceremony_error(&NEEDS_NO_CEREMONY));
     };
     let own_share = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
     // These are the present keystores, which the change will replace.

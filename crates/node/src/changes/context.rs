@@ -38,9 +38,8 @@ pub(crate) struct Context {
     pub(crate) ledger: CustodyHandle,
     /// The connection to the keeper, which is the process that holds the key shares and the ledger.
     pub(crate) keeper: Link,
-    /// Why the node is *open*, which means unconfined: it runs without a sandbox, in the same process as the key shares. `None` if the node
-    /// is confined.
-    pub(crate) open: Option<UnconfinedReason>,
+    /// Why the node runs without a sandbox, in the same process as the key shares. `None` if the node is confined.
+    pub(crate) unconfined_reason: Option<UnconfinedReason>,
     pub(crate) ends: KnownEnds,
     pub(crate) heard: Heard,
     /// Whether this process has started from a restored backup.

@@ -21,8 +21,7 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 stored the abandoned changes in a separate file, which backups lack. Rewrite the file of proofs, which backups
-        // include, so that it lists the abandoned changes too.
+        // Release 0.3.0 kept abandoned changes in a separate file that is not backed up. Copy them into the ends file, which is.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -57,8 +56,8 @@ impl KnownEnds {
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // A peer can verify only reports about the lock that it runs, and that may be a former lock with the same key shares. Our reports
-        // on the board are about the present lock. So sign each of them for those former locks too.
+        // A lagging peer can verify only reports about its own, older lock. `report` signs ours again for each older lock with the same key
+        // shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));

@@ -80,7 +80,7 @@ impl Exchange {
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
             Some(question) = self.questions.recv() => Event::Asked(question),
-            // If an asking task has panicked, the pattern fails, and this call waits only for a question.
+            // A panicked request task is ignored.
             Some(Ok(answer)) = self.asking.join_next() => answer,
             // The host has shut down and no answer is ready, so there is no event to return.
             else => std::future::pending().await,

@@ -26,8 +26,7 @@ use crate::RestartReason;
 /// The pause between two readings of the data directory. The node has to poll, because the operator's commands only write files.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Drives the node lifecycle until the task is aborted. Through `brake`, the engine reports the slashed validators that make it halt
-/// signing.
+/// Drives the node lifecycle until the task is aborted. `brake` lists the slashed validators; the engine stops signing if there are any.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
     mut brake: watch::Receiver<BrakeRecord>,
@@ -76,7 +75,7 @@ pub(super) async fn run(
         // and never delay a step.
         tokio::select! {
             fresh = &mut next_snapshot => {
-                // If the ledger could not be asked this time, keep the last epoch from the previous snapshot.
+                // If the ledger could not be asked this time, keep the previous snapshot's `promised` epoch.
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
                 next_snapshot = snapshot_after(PAUSE);
             }

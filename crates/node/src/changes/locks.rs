@@ -89,8 +89,7 @@ impl Locks {
     /// Keeps the next lock in memory. `verified_stamp` is the stamp of the file that was verified, if any.
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
-        // `last_epoch` is the last epoch of the present key shares, and is set only if the next lock replaces them. If the next lock keeps
-        // the present shares, it also keeps the epoch after which they began.
+        // New shares begin after `last_epoch`. If it is `None`, the shares do not change, so their start stays the same.
         let shares_begin_after = last_epoch.or(self.present.generation.last_old_epoch);
         let generation = Generation::of(&lock, shares_begin_after);
         let facts =

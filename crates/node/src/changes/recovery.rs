@@ -37,6 +37,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause between two questions to a connected peer. Also the pause before a restored node dials its absent peers again.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
+const FORGED_REPLACEMENT_PROOF: &str = "a peer has sent a forged end of a cluster lock, which is ignored";
+
 /// The state of the recovery protocol.
 pub(super) struct RecoveryProtocol {
     pub(super) context: Arc<Context>,
@@ -51,8 +53,8 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // The *carrier* lets this protocol use the node's existing connections. The node normally shuts out a peer whose key shares do not
-    // match its own. But one of those two nodes is outdated, and needs this protocol. `with_meetings` lets such a peer through.
+    // Reuse the node's connections. `with_meetings` also admits peers with mismatched key shares, because then either they or we need
+    // recovery.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -94,8 +96,8 @@ impl RecoveryProtocol {
     /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a *visitor key*, which is
     /// derived from its node key. So it can connect even if its node key is no longer accepted.
     ///
-    /// Returns everyone who may use the subprotocol, and a map from each index to a node key. The list names a visitor by its visitor key,
-    /// whereas the map has the visitor's real node key.
+    /// Returns `(peers, node_keys)`. `peers`: the cluster's nodes, then the visitors under their visitor keys. `node_keys`: the real node
+    /// key for each peer index.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -210,7 +212,7 @@ impl RecoveryProtocol {
     }
 
     /// Stores another node's `evidence` that locks were replaced. The evidence consists of the operators' signed reports. If it is forged,
-    /// warns once per sender. The warning calls the replacement of a lock its "end".
+    /// warns once per sender.
     fn store_proofs(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;
@@ -226,11 +228,7 @@ impl RecoveryProtocol {
                 Some(member) => self.context.host.operator(member.index),
                 None => from.to_string(),
             };
-            tracing::warn!(
-                topic = "change",
-                peer = sender_name,
-                "a peer has sent a forged end of a cluster lock, which is ignored"
-            );
+            tracing::warn!(topic = "change", peer = sender_name, "{FORGED_REPLACEMENT_PROOF}");
         }
     }
 }

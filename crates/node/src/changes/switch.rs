@@ -64,7 +64,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     }
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;
-    // The current epoch matters only for deciding whether to begin a switch to new key shares. Only such a switch has a `last_epoch`.
+    // Look up the epoch only if new key shares are waiting and the switch has not begun.
     let mut current_epoch = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
         && node_state.phase != Phase::Switching
@@ -75,8 +75,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let is_ceremony_over = !lock_rotation.journal().exists();
     let pending = next.map(|next_lock| PendingLock { last_epoch: next_lock.last_epoch, is_ceremony_over });
     let action = start::first_action(has_left, node_state.phase, pending, current_epoch);
-    // If another process has the ledger open, a node is running. A switch would replace that node's files. Return `Run` instead: this start
-    // then fails to open the ledger, and replaces nothing.
+    // Never switch under a running node. `Run` is safe: it fails on the locked ledger.
     if action == FirstAction::Switch && custody::SqliteStore::is_in_use(config.data.ledger()) {
         return Ok(FirstAction::Run);
     }
@@ -90,8 +89,7 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Detects the first start with new key shares. A marker file exists until a process uses the shares of this lock. Returns `None` if
-    /// the shares are not marked as unused.
+    /// Returns `Some` if this lock's key shares are still marked as unused, so this is the first start with them.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,

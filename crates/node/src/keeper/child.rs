@@ -44,6 +44,9 @@ const LINE_BYTES: u64 = 1 << 16;
 /// The maximum number of refused paths that the keeper logs.
 const MOST_REFUSALS: usize = 32;
 
+const FILE_ACCESS_DENIED: &str =
+    "the confined node may not use this file so. If something fails, please report it";
+
 /// What the keeper needs to start a confined node as its child process.
 pub struct Program {
     /// The arguments with which this program is run again.
@@ -100,18 +103,20 @@ pub(crate) async fn run(
     // Serve the requests in a spawned task, which is faster. Tokio's worker threads then handle a request without waking this thread.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let reason_if_service_fails = async {
-        let failed_service = tokio::select! {
-            _ = files_have_ended => "its files",
+        let cannot_serve =
+            |service: &str| format!("it was killed, because the keeper could no longer serve {service}");
+        let reason = tokio::select! {
+            _ = files_have_ended => cannot_serve("its files"),
             ended = &mut serving => match ended {
                 Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
                     return format!("it was killed for a message that is no request ({error})");
                 }
-                _ => "its requests",
+                _ => cannot_serve("its requests"),
             },
         };
         // The broker and the request server also end when the child exits. Wait, because the child's exit status is the better explanation.
         tokio::time::sleep(EXIT_TIMEOUT).await;
-        format!("it was killed, because the keeper could no longer serve {failed_service}")
+        reason
     };
     let overdue = async {
         stop.cancelled().await;
@@ -136,8 +141,7 @@ pub(crate) async fn run(
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
-    // Make sure that the child is dead. At the next start, the network code may run unconfined beside the key shares. An intruder in the
-    // child must be gone by then.
+    // Kill the child: if it is compromised, it must not survive until a later, unconfined start, whose key shares it could read.
     child.kill().await?;
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;
@@ -162,12 +166,7 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
         }
         let is_new = logged_paths.insert(path.to_owned());
         if is_new {
-            // The node has no right to this file, or not the right that it asked for.
-            tracing::warn!(
-                topic = "keeper",
-                ?path,
-                "the confined node may not use this file so. If something fails, please report it"
-            );
+            tracing::warn!(topic = "keeper", ?path, "{FILE_ACCESS_DENIED}");
         }
     };
     confinement::serve(socket, |path| files.right(path), log_refusal);

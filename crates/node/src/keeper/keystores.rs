@@ -24,6 +24,10 @@ const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to 
 const PASSPHRASE_WRONG: &str =
     "the passphrase is missing or wrong: name its file with --validator-keys-password-file";
 
+const LACKS_SOME_SHARES: &str = "this node signs with its own key shares, but has none of some validators";
+
+const ALREADY_SIGNING_WHILE_DECRYPTING: &str = "decrypting keystores; those that are ready sign";
+
 /// The keystores of a node, read but not decrypted.
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
@@ -39,7 +43,8 @@ impl Keystores {
     /// # Errors
     /// - The directory cannot be read, or has no keystore of this node.
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    /// - The passphrase is missing or wrong, while no keystore has a password of its own. A directory with `keystore-*` files is exempt.
+    /// - All keystores need the passphrase, and it is missing or wrong. For backward compatibility, this is not checked if the directory
+    ///   has `keystore-*` files.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -90,8 +95,8 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. Returns the errors of the unusable keystores, but only if some
-    /// validator is left without a key share. If a share is missing although no keystore has failed, logs a warning.
+    /// Decrypts all keystores, to test whether the node could start. Returns nothing if every validator has a share. Otherwise returns the
+    /// keystore errors, or logs a warning if there are none.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
@@ -164,13 +169,7 @@ impl Keystores {
             if reported_at.elapsed() >= BETWEEN_REPORTS {
                 *reported_at = Instant::now();
                 let ready = decrypted_count.load(Ordering::Relaxed);
-                // The node already signs with the shares that are decrypted so far.
-                tracing::info!(
-                    topic = "sign",
-                    ready,
-                    of = self.count,
-                    "decrypting keystores; those that are ready sign"
-                );
+                tracing::info!(topic = "sign", ready, of = self.count, "{ALREADY_SIGNING_WHILE_DECRYPTING}");
                 on_report();
             }
         });
@@ -182,13 +181,12 @@ impl Keystores {
         } else if ready == 0 {
             tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED);
         } else {
-            // The node can sign for some validators, but has no usable key share for the rest.
             tracing::warn!(
                 topic = "sign",
                 ready,
                 missing,
                 took_ms,
-                "this node signs with its own key shares, but has none of some validators: {OTHERS_HAVE_TO_SIGN}"
+                "{LACKS_SOME_SHARES}: {OTHERS_HAVE_TO_SIGN}"
             );
         }
         on_report();

@@ -59,20 +59,19 @@ impl UnconfinedReason {
     ) -> Result<Option<UnconfinedReason>, Error> {
         if let Some(reason) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
-                // The settings contradict each other. The message says what would apply if `--require-confinement` were left out.
+                let conflict_with_other_setting = format!("without it, {reason}");
                 return Err(Error::Setting {
                     flag: "--require-confinement",
-                    why: format!("without it, {reason}"),
+                    why: conflict_with_other_setting,
                 });
             }
             return Ok(Some(reason));
         }
         // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
-        let Some(why) = obstacle().map_err(Error::Confinement)? else {
-            // The system has no obstacle, so only a temporary reason can prevent confinement.
-            return Ok(temporary_reason);
-        };
+        let system_obstacle = obstacle().map_err(Error::Confinement)?;
+        // Without an obstacle, only a temporary reason can prevent confinement.
+        let Some(why) = system_obstacle else { return Ok(temporary_reason) };
         // A node that has run confined must not silently lose its confinement, because an intruder might have caused the obstacle.
         let must_be_confined = config.requires_confinement || has_run_confined(&config.data);
         if !must_be_confined {

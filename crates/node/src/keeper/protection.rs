@@ -18,8 +18,10 @@ pub(crate) fn open_shares(
     let passphrase = sources.passphrase.take();
     // `for_change` returns the local keystores. It fails if only a remote signer has the shares.
     let first_attempt = sources.for_change()?.shares_of_node(lock, own);
-    if first_attempt.is_ok() || passphrase.is_none() {
-        return Ok((first_attempt?, None));
+    match first_attempt {
+        Ok(shares) => return Ok((shares, None)),
+        Err(error) if passphrase.is_none() => return Err(error),
+        Err(_) => {}
     }
     sources.passphrase = passphrase;
     let shares = sources.for_change()?.shares_of_node(lock, own)?;

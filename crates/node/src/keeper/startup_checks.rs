@@ -12,6 +12,9 @@ use store::ledger_setup;
 
 use crate::{Config, Error};
 
+const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "these keys were split: the node performs no duty until no other client has \
+     voted with them for some epochs (--doppelganger-epochs)";
+
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct StartupChecks {
@@ -44,8 +47,7 @@ impl StartupChecks {
         );
         let is_flag_overruled = config.trusts_ledger && !precautions.trusts_ledger;
         if is_flag_overruled {
-            // `--trust-ledger` is ignored if the ledger may be incomplete. That applies to a ledger from a backup, and to one that was
-            // created when this node took over from Charon.
+            // A ledger may be incomplete if it was created when migrating from Charon, or restored from a backup.
             tracing::warn!(
                 topic = "witness",
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
@@ -93,13 +95,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     if runs_check && precautions.is_restored {
         tracing::info!(topic = "backup", "{}", telemetry::status::WAITS_AFTER_RESTORE);
     } else if runs_check {
-        // The node first watches the chain for some epochs. Its duties begin only if no other client votes with these keys in that time.
-        tracing::warn!(
-            topic = "ledger",
-            epochs,
-            "these keys were split: the node performs no duty until no other client has \
-             voted with them for some epochs (--doppelganger-epochs)"
-        );
+        tracing::warn!(topic = "ledger", epochs, "{DUTIES_WAIT_FOR_DOPPELGANGER_CHECK}");
     }
     Ok(runs_check)
 }

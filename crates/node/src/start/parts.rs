@@ -227,7 +227,7 @@ impl Parts<'_> {
             heard,
             is_restored,
             keeper: self.keeper.clone(),
-            open,
+            unconfined_reason: open,
             leaves_after: Mutex::default(),
             waiting: Mutex::default(),
             fee_news,

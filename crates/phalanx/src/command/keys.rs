@@ -67,8 +67,7 @@ fn protect(
 
 /// Re-encrypts the keystores of the node's former cluster locks. Call this before the current keystores are converted.
 ///
-/// If a directory fails, the error says that the current keystores are unchanged, and asks the operator to convert that directory
-/// separately.
+/// If a directory cannot be converted, the current keystores are unchanged. The operator must first convert that directory separately.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,

@@ -15,6 +15,14 @@ use store::recovery::{self, RecoveryKey, RecoveryKeys};
 use super::content::{Backup, format_for};
 use super::error::Error;
 
+const WRONG_LOCK: &str =
+    "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name";
+
+const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
+    "an earlier release has made the backup, without a key for parcels";
+
+const TOO_MANY_VALIDATORS_FOR_ONE_PARCEL: &str = "the cluster has too many validators for one";
+
 /// The plaintext of a parcel. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
     /// The node's shares, in the lock's order.
@@ -49,8 +57,7 @@ impl Content {
         };
         let parcel = Parcel::sign(label, content, key);
         if parcel.to_json().len() > MAX_BYTES {
-            // The shares of so many validators do not fit into one parcel.
-            Err(Error::Parcel("the cluster has too many validators for one"))
+            Err(Error::Parcel(TOO_MANY_VALIDATORS_FOR_ONE_PARCEL))
         } else {
             Ok(parcel)
         }
@@ -105,10 +112,7 @@ impl Recovering<'_> {
         // The parcel's label describes the lock that the parcel was made for. Describe `new_lock` in the same way, and compare.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
-            // The operator can find the right lock from the parcel's file name. That name ends with the first digits of the lock's hash.
-            return Err(Error::Parcel(
-                "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
-            ));
+            return Err(Error::Parcel(WRONG_LOCK));
         }
         new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
         let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
@@ -174,11 +178,9 @@ impl Backup {
     /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
     pub fn add_parcel(&mut self, parcel: &Parcel, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
-        let secret_file = self
-            .file(names::RECOVERY_SECRET)
-            .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
-        // The *generation* identifies the backup's key shares, and the epoch after which they took over from earlier shares. The file
-        // `SHARES_BEGIN` records that epoch. The parcel must be of a newer generation.
+        let secret_file =
+            self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY))?;
+        // The parcel must be newer than the backup's shares. `SHARES_BEGIN` says when those began.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);

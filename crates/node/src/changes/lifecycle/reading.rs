@@ -78,13 +78,11 @@ impl Reading {
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
-        // The sandbox hides the key shares. A ceremony or a recovery needs them, so the node leaves its sandbox meanwhile. Both leaving and
-        // returning take a restart.
+        // Ceremonies and recoveries need the key shares, which the sandbox hides. The node restarts to leave the sandbox, and again to
+        // re-enter it.
         let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
-        // `open` says why the node runs outside its sandbox, if it does.
-        let unconfined_reason = &protocol.context.open;
-        let needs_restart = match unconfined_reason {
-            // The node is outside its sandbox. It returns there once a temporary reason has passed.
+        let needs_restart = match &protocol.context.unconfined_reason {
+            // The node is outside its sandbox. It re-enters the sandbox once a temporary reason has passed.
             Some(reason) => reason.is_temporary() && !needs_key_shares(),
             // The node is in its sandbox.
             None => needs_key_shares(),

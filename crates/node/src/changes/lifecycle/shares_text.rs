@@ -67,7 +67,6 @@ impl Surroundings<'_> {
             SharesState::LacksLock(last) => {
                 format!("this node lacks the new lock of the key ceremony, and {}", self.expiry_text(*last))
             }
-            // A ceremony is replacing the key shares.
             SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
                 format!("the cluster is changed, and {}", self.expiry_text(*last))
             }
@@ -80,7 +79,6 @@ impl Surroundings<'_> {
                     self.expiry_text(*last)
                 )
             }
-            // The key shares that these peers have announced do not match this node's.
             SharesState::Contradicted(peers) => {
                 let names: Vec<String> = peers.iter().map(|peer| (self.operator_name)(*peer)).collect();
                 format!(
@@ -104,13 +102,12 @@ impl Surroundings<'_> {
     /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // `GIVE_UP` is the command that abandons a change and keeps the old shares. The command is normally refused once there is proof
-        // that the change has finished. The exception is an operator who had abandoned that change earlier, and now repeats the command.
+        // `GIVE_UP` abandons a change and keeps the old shares. It is refused for a finished change, unless this operator has already run
+        // it for that change.
         let if_abandoned_before = format!(
             "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
         );
         match remedy {
-            // If nobody has the new lock, all operators must run `GIVE_UP` before any node starts again.
             Remedy::SettleCeremony => format!(
                 "Ask every operator of the ceremony to bring its node back. If another operator has the new lock, copy it to \
                  {finished_lock}. If no operator has it, all stop their nodes, run {GIVE_UP}, and start them again when all have."
@@ -131,7 +128,7 @@ impl Surroundings<'_> {
                 "Stop this node, move its directory away, and run `phalanx restore` with your latest backup: the node then fetches its new \
                  shares. {BE_REPLACED} If you were removed, stop the node for good. {if_abandoned_before}"
             ),
-            // The notice has just named the peers with other key shares. The operator is to ask those peers.
+            // "There" means the peers that the notice has just named.
             Remedy::AskPeers => format!(
                 "Ask there whether the cluster was changed. If it was, this node is outdated: run the node of the new lock instead, or \
                  {RESTORE} with your latest backup. {BE_REPLACED} If it was not, have the outdated nodes stopped, and then restart this one."

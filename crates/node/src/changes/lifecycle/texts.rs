@@ -40,6 +40,11 @@ const DELETED: &str = "The present key shares of all operators are safe, so this
 const LOSES_EXITS: &str = "this operator's pending exits end with the old key shares, because the threshold falls. Sign those that you \
     still want after the switch";
 
+const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators report a backup and work";
+
+const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
+    "pending exits do not carry over to the new key shares: sign them again then";
+
 pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
@@ -153,8 +158,7 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // The nodes switch to new key shares at slightly different moments, so peers briefly announce other shares. Such a mismatch stops
-        // this node's signing at once. But the shares count as replaced only after some seconds, and the notice waits for that.
+        // A brief mismatch is normal while the nodes switch shares. Signing stops at once, but show a notice only if the mismatch lasts.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -183,41 +187,36 @@ impl Texts {
         }
     }
 
-    /// Shows which moment the node waits for, why it cannot switch, and whether pending exits get lost.
+    /// Logs and publishes what the node waits for, why it cannot switch, and whether pending exits get lost.
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
-        let mut text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
+        let wait_text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
         if let Some(current) = findings.waiting
             && self.waiting != Some(current)
         {
             log_new_wait(&context, self.waiting, current);
         }
         self.waiting = findings.waiting;
-        if let Some(failure) = next_lock_failure {
-            if self.note_and_check_if_new(&failure) {
-                tracing::error!(topic = "change", "{failure}");
-            }
-            text = Some(failure);
+        if let Some(failure) = &next_lock_failure
+            && self.note_and_check_if_new(failure)
+        {
+            tracing::error!(topic = "change", "{failure}");
         }
-        *context.waiting.lock() = text;
+        let status_text = next_lock_failure.or(wait_text);
+        *context.waiting.lock() = status_text;
         if findings.loses_exits && self.note_and_check_if_new(LOSES_EXITS) {
             tracing::warn!(topic = "exit", "{LOSES_EXITS}");
         }
     }
 
-    /// Warns if the new key shares cannot sign the pending exits. The operator has to sign these exits again, once the node runs with the
-    /// new shares.
+    /// Warns if the new key shares cannot sign the pending exits. The operator has to sign them again after the switch.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
         if let Some((_, error)) = failure
             && self.note_and_check_if_new(error)
         {
-            tracing::warn!(
-                topic = "exit",
-                error,
-                "pending exits do not carry over to the new key shares: sign them again then"
-            );
+            tracing::warn!(topic = "exit", error, "{SIGN_EXITS_AGAIN_AFTER_SWITCH}");
         }
     }
 
@@ -292,8 +291,7 @@ impl Texts {
 /// Logs the event that the node now waits for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this
 /// whenever the event or its time changes.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
-    // The nodes restart one after another to take new validators. If this node's slot for that has changed, the node has postponed its
-    // restart.
+    // Nodes restart in turn to load new validators. A changed slot means a postponed restart.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
         let time = utc_time(unix_time(&context.spec, postponed_to));
         tracing::info!(
@@ -319,14 +317,13 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             after(last),
             keystore_hint(context)
         ),
-        // The node restarts at `slot` to run the added validators. Nobody may make their deposits until `phalanx deposit check` allows it.
         Waiting::Turn(slot) => format!(
             "this node takes the new validators at {}{}. Nobody pays for them until `phalanx deposit check` says so",
             time(slot),
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
-            let is_outside_sandbox = context.open.is_some();
+            let is_outside_sandbox = context.unconfined_reason.is_some();
             if is_outside_sandbox {
                 format!("this node restarts at {} to confine its network code", time(slot))
             } else {
@@ -355,7 +352,8 @@ fn keystore_hint(context: &Context) -> String {
     if config.switch_keymanager.is_some() {
         return ". Before that it gives the new keystores to the keymanager, and its log says when they have arrived".to_owned();
     }
-    if config.validator_keys_dir.is_some() && config.remote_signers.is_empty() {
+    let signs_by_itself = config.validator_keys_dir.is_some() && config.remote_signers.is_empty();
+    if signs_by_itself {
         return String::new();
     }
     // The originals must stay in the ceremony's output directory, because the node later moves them into place.
@@ -370,7 +368,7 @@ fn keystore_hint(context: &Context) -> String {
 /// Explains why the node still keeps its former key shares.
 ///
 /// The shares are deleted only after every operator's node has done three things: it runs the present lock, it reports a backup, and it
-/// attests. The texts call an attesting node one that "works".
+/// attests.
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
@@ -390,10 +388,10 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
             )
         }
         Retention::WaitUntil(epoch) => {
-            format!("{KEPT}. All operators report a backup and work, so it waits only for epoch {epoch}.")
+            format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it waits only for epoch {epoch}.")
         }
         Retention::Delete => {
-            format!("{KEPT}. All operators report a backup and work, so it deletes them now.")
+            format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it deletes them now.")
         }
     }
 }
@@ -405,7 +403,7 @@ fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // This peer runs the same lock, but its key shares have a last epoch. So a ceremony may have replaced them.
+        // A peer with the same lock is listed only if its key shares expire.
         PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

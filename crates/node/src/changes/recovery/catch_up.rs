@@ -18,6 +18,8 @@ use super::messages::{Asked, PART_BYTES, Request};
 use crate::changes::addresses;
 use crate::changes::context::Context;
 
+const FETCH_FROM_SOURCE_FAILED: &str = "this node has got no newer key shares there";
+
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 pub(crate) struct CatchUp {
@@ -209,7 +211,7 @@ impl CatchUp {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());
         if previous.as_ref() != Some(&why) {
-            tracing::warn!(topic = "backup", source, why, "this node has got no newer key shares there");
+            tracing::warn!(topic = "backup", source, why, "{FETCH_FROM_SOURCE_FAILED}");
         }
     }
 

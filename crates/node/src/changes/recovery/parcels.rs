@@ -136,8 +136,7 @@ impl Parcels {
     /// Finds out whether the peer stores one of our *parcels*, which are encrypted backups of our key shares. A restored node has no parcel
     /// on its own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
     ///
-    /// A backup that the operator has thrown away may still open that parcel. So the node lifecycle needs to know of the parcel. It then
-    /// replaces the parcel with one that only the remaining backups can open.
+    /// The node must find such a parcel in order to replace it, because the recovery key in a discarded backup may still decrypt it.
     ///
     /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
     /// `Parcel::parse` checks its signature.
@@ -199,29 +198,19 @@ impl Parcels {
         hash: Root,
         recipients: &[String],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        let context = &self.context;
-        let parcel = match self.locks.next().filter(|(lock, _)| lock.lock_hash == hash) {
-            // The hash is that of the next lock. While a next lock exists, the node runs outside its sandbox, and can read the new
-            // keystores itself.
-            Some((next_lock, next_facts)) => {
-                let is_next_lock = true;
-                parcel::seal(
-                    &context.config,
-                    &context.key,
-                    (&next_lock, next_facts.lock.generation),
-                    is_next_lock,
-                    recipients,
-                )?
-            }
-            // The hash is that of the present lock. Only the keeper holds the present key shares, so ask the keeper to seal them.
-            None => {
-                let request = request::Request::Seal(recipients.to_vec());
-                let answer = Handle::current().block_on(context.keeper.ask(request))?;
-                let request::Answer::Parcel(json) = answer else {
-                    return Err("the keeper has sealed nothing".into());
-                };
-                Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?
-            }
+        let next_with_hash = self.locks.next().filter(|(lock, _)| lock.lock_hash == hash);
+        let parcel = if let Some((next_lock, next_facts)) = next_with_hash {
+            // While a next lock exists, the node runs outside its sandbox, and can read the new keystores itself.
+            let is_next_lock = true;
+            parcel::seal(
+                &self.context.config,
+                &self.context.key,
+                (&next_lock, next_facts.lock.generation),
+                is_next_lock,
+                recipients,
+            )?
+        } else {
+            self.ask_keeper_to_seal(recipients)?
         };
         let summary = self.locks.summaries().into_iter().find(|own| own.hash == hash);
         let position = summary.and_then(|summary| summary.position(&self.me));
@@ -230,9 +219,23 @@ impl Parcels {
             backups = recipients.len(),
             "this node seals its key shares for its older backups"
         );
-        self.store.lock().put(position.ok_or("the node is not in that lock")?, &parcel)?;
+        let position = position.ok_or("the node is not in that lock")?;
+        self.store.lock().put(position, &parcel)?;
         self.sealed.send_replace(());
         Ok(())
+    }
+
+    /// Asks the keeper to encrypt the present lock's key shares as a parcel. Only the keeper holds these shares.
+    fn ask_keeper_to_seal(
+        &self,
+        recipients: &[String],
+    ) -> Result<Parcel, Box<dyn std::error::Error + Send + Sync>> {
+        let request = request::Request::Seal(recipients.to_vec());
+        let answer = Handle::current().block_on(self.context.keeper.ask(request))?;
+        let request::Answer::Parcel(json) = answer else {
+            return Err("the keeper has sealed nothing".into());
+        };
+        Ok(Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?)
     }
 
     /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted ("sealed")
@@ -256,7 +259,7 @@ impl Parcels {
             keeping.len(),
             count(keeping.len() + lacking.len(), "peer")
         );
-        // Name the peers that have not confirmed the parcel. Such a peer may be disconnected, or may run release 0.2.0 or older.
+        // Name the peers that have not confirmed the parcel. They may be offline or run 0.2.0 or older.
         if !lacking.is_empty() {
             let names: Vec<String> =
                 lacking.into_iter().map(|peer| self.context.host.operator(peer)).collect();

@@ -28,6 +28,8 @@ const LONGEST_VISIT_PAUSE_IF_RESTORED: Duration = LONGEST_PAUSE;
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
+const PROOF_EXCHANGE_HOST_FAILED: &str = "cannot exchange the ends of locks with absent nodes";
+
 impl RecoveryProtocol {
     /// Keeps trying to reach the disconnected peers over short extra connections, to exchange proofs and parcels with them.
     ///
@@ -140,7 +142,7 @@ impl RecoveryProtocol {
         match Host::visit(config, LIMITS).await {
             Ok(host) => Some(host),
             Err(error) => {
-                tracing::warn!(topic = "change", %error, "cannot exchange the ends of locks with absent nodes");
+                tracing::warn!(topic = "change", %error, "{PROOF_EXCHANGE_HOST_FAILED}");
                 None
             }
         }

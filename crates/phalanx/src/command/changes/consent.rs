@@ -92,8 +92,7 @@ pub(super) struct FlagAnswers<'a> {
 /// Fetches the state of the chain from this operator's own beacon nodes.
 pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
-    // Without `--beacon-node`, the URLs come from the settings that the node saves whenever it starts. So the list is empty if the flag is
-    // missing and no settings are saved.
+    // Without `--beacon-node`, the URLs come from the settings that the node saves whenever it starts.
     ensure!(
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
@@ -238,14 +237,13 @@ impl CheckedChange {
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
         );
-        // The last note says what will happen when the change takes effect.
-        let last_note = if content.removes(me) {
+        let note_for_when_change_takes_effect = if content.removes(me) {
             "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more."
         } else {
             "A validator client or a remote signer needs the new keystores then: the node's log says where they are.\n\
              A new backup is due as soon as the ceremony is over."
         };
-        checked.notes.push(last_note.to_owned());
+        checked.notes.push(note_for_when_change_takes_effect.to_owned());
         Ok(checked)
     }
 
@@ -292,8 +290,8 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // The nodes normally sign the pending partial exits again with their new shares. They do not if the threshold falls, because an
-        // exit could then complete with fewer operators than its signers expected. Old releases lack this rule.
+        // Partial exits are dropped if the threshold is lowered, because an exit could then complete with fewer operators than its signers
+        // expected.
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
             self.notes.push(
@@ -579,8 +577,8 @@ fn require_ready_for_ceremony(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // If `phalanx edit` has already begun to replace these key shares, the ledger has their last epoch. This cluster lock is then outdated.
-    // Ask the running node's ledger. A stopped node makes the same check by itself.
+    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. A stopped node makes this check by
+    // itself.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }

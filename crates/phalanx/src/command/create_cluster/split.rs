@@ -56,8 +56,7 @@ pub(super) fn examine_directory(
     for path in entries.iter().filter(|path| !paths_to_split.contains(path.as_path())) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         if name.ends_with(".json") && may_hold_other_key(path, &keys) {
-            // The loader has skipped this keystore because of its name or location, so its key will not be split. The operator must either
-            // keep the file, or move and rename it to match the loaded keystores and split again.
+            // This keystore was skipped because of its file name or location, so its key will not be split.
             warnings.push(format!(
                 "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
                 path.display()

@@ -48,7 +48,7 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
     let wanted = selected_validators(arguments, lock)?;
     let withdrawals = withdrawal_addresses(arguments, lock, &wanted)?;
-    // Print the withdrawal addresses. `stakes` takes each address with a number of validators, and `withdrawals` has one per validator.
+    // `stakes` takes (address, validator count) pairs. Each entry here is one validator.
     let addresses_with_counts = withdrawals.iter().map(|address| (Some(*address), 1));
     eprintln!("{}", stakes(addresses_with_counts));
     let stake_recipients = withdrawals.iter().map(|address| (Money::Stake, *address));
@@ -127,7 +127,7 @@ fn withdrawal_addresses(
     Ok(given)
 }
 
-/// Tells the operator where the partial deposits are. Complete deposits need such a file from each of `threshold` operators.
+/// Tells the operator to collect this file from `threshold` operators, and then to run `phalanx deposit combine`.
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
     let deposits = count(partial.deposits.len(), "deposit");
     let threshold = lock.definition.threshold;

@@ -30,6 +30,11 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Says how many exits were delivered, and at which validator the delivery stopped.
+fn describe_stopped_delivery(done: usize, total: usize, failed: &VoluntaryExit) -> String {
+    format!("{done} of {} done, and none from validator {} on", count(total, "exit"), failed.validator_index)
+}
+
 /// Shows the planned exits, asks for confirmation, and then signs and delivers each partial exit.
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     let api_url = match &arguments.node_url {
@@ -70,14 +75,7 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
             let node_urls = Vec::from_iter(api_url.clone());
             let delivered = deliver_exit(arguments, node_urls, lock, &partial).await;
-            // On failure, say how many exits were delivered, and which validator is the first without an exit.
-            delivered.with_context(|| {
-                format!(
-                    "{done} of {} done, and none from validator {} on",
-                    count(exits.len(), "exit"),
-                    message.validator_index
-                )
-            })?;
+            delivered.with_context(|| describe_stopped_delivery(done, exits.len(), message))?;
         }
     }
     if arguments.output_dir.is_none() {
@@ -113,10 +111,10 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     // With no flag at all, `matches_filters` would accept every validator. `has_selection` prevents that: exiting all validators takes
     // `--all`.
     let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
-    // A file can be published later. So an exit in a file may also be for a validator that is still too young to exit.
-    let can_wait = arguments.output_dir.is_some();
+    // Exits written to files can be published later, so allow validators that are too young to exit now.
+    let allow_too_young = arguments.output_dir.is_some();
     // Keep the wanted validators that can exit. The others are listed for the operator, and left out.
-    let wanted = able(lock, &chain, is_wanted, can_wait)?;
+    let wanted = able(lock, &chain, is_wanted, allow_too_young)?;
     let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
     // Refuse an epoch in the future.
     require_begun(epoch, &chain)?;
@@ -190,8 +188,7 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // A running node writes a partial exit to disk only if the signature is new to it. After `exit drop`, the exit's file is gone, but the
-    // node still has the signature in memory. So this command has to write the file.
+    // `exit drop` deleted the file, but the node still has the signature in memory and will not save it again. So write the file here.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         // The signature is not new to the running node, so the node might not act on it. After a restart, the node loads the exit afresh

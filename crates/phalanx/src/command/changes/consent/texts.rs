@@ -76,8 +76,8 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
 
 /// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
 ///
-/// The command uses the suggestion's short ID, which an intruder could match with another suggestion. `--yes` skips the review that would
-/// reveal this, so the message also gives a longer ID for use with `--yes`.
+/// An intruder could craft another suggestion with the same short ID. With `--yes` nobody reviews the suggestion, so the message gives a
+/// longer ID for that case.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
