@@ -220,8 +220,7 @@ impl Board {
             return is_ceremony_running || has_ceremony_succeeded;
         }
         match state {
-            // An approval commits the operator only until this node has sent its partial signatures. The change may then still lack the
-            // signatures of others. If the commitment lasted, an operator who never signs could block all further changes.
+            // The commitment ends once this node has sent its signatures. Otherwise a peer that never signs would block all later changes.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -459,7 +458,7 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 /// A statement with partial signatures is large, so it is allowed only once enough operators have approved. A report of a new lock needs
 /// these approvals too.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    // The author may always make the suggestion, and withdraw it by declining. The change need not require the author's approval.
+    // The author may suggest and withdraw even if it is not among the needed operators.
     let is_suggestion_or_withdrawal =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
     let may_speak = is_suggestion_or_withdrawal || entry.needed.operators.contains(&operator);

@@ -407,12 +407,13 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
 fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
     let has_empty_group = groups.iter().any(|group| group.validators.is_empty());
     if groups.len() > GROUPS || has_empty_group {
-        // In this error text, a "value" is a group's fee recipient and gas limit. A value is "unused" if its group has no validator.
-        return Err(impossible(format!(
-            "a suggestion has at most {GROUPS} different values, and no unused one"
-        )));
+        return Err(too_many_or_empty_fee_groups());
     }
     reject_zero_address(groups.iter().map(|group| group.fee_recipient))
+}
+
+fn too_many_or_empty_fee_groups() -> Refusal {
+    impossible(format!("a suggestion has at most {GROUPS} different values, and no unused one"))
 }
 
 /// Checks the groups of new validators, and returns the addresses of each new validator.

@@ -248,14 +248,12 @@ impl Ends {
         &self.locks[0]
     }
 
-    /// Returns the present lock's [`End`]: the change that has replaced this lock. Returns `None` unless the operators' reports prove such
-    /// a change.
+    /// Returns the proven change that replaced the present lock or its key shares.
     ///
     /// A change that made new key shares takes precedence over a change that added validators.
     pub fn end(&self) -> Option<End> {
         let (present, present_reports) = self.present();
-        // Adding validators makes a new lock, but keeps the key shares. So the proof that the present shares were replaced may be about an
-        // older lock.
+        // Older locks can have the same shares (adding validators keeps them), so search their reports too.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
         let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
         // If the proofs name different last epochs, the earliest is the strictest limit on signing. An `End` sorts by that epoch.
@@ -277,10 +275,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` identifies the key shares of a lock that this node ran earlier. A peer that announces replaced shares has missed
-    /// a change.
-    ///
-    /// Adding validators keeps the key shares. After such a change, the result is true for the present shares too.
+    /// Whether `announced` matches the shares of an earlier lock. These may also be the present shares, because adding validators changes
+    /// the lock but not the shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -290,9 +286,8 @@ impl Ends {
 
     /// Signs this node's report that a ceremony has made a successor to the lock that the node runs. Returns whether the report is new.
     ///
-    /// Adding validators changes the lock but keeps the key shares, so older locks may have the same shares. If the ceremony has replaced
-    /// these shares, the node signs a report about each such lock too. A peer may still run an older lock, and can verify only reports
-    /// about that lock.
+    /// If the ceremony replaced the key shares, also signs a report for each older lock with those shares: a peer that still runs such a
+    /// lock can verify no other report.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
@@ -358,8 +353,8 @@ impl Ends {
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
             // A faulty operator may have given this node a different report than it gave the others, and so spoilt a proof. Therefore the
-            // offered reports replace the held reports if they give a stronger proof. From weak to strong, reports prove nothing, added
-            // validators, or new key shares.
+            // offered reports replace the held reports if they give a stronger proof.
+            // Proof strength: no proof < added validators < new key shares.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -425,8 +420,7 @@ impl Ends {
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
     ///
-    /// A peer that cannot dial this node cannot request proofs. Such a peer names the `asked` locks in a response instead, and the caller
-    /// sends it the result.
+    /// Used for a peer that cannot dial us: it lists the `asked` locks in its answer to our request, and we then send it the proofs.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -473,7 +467,7 @@ impl Ends {
         locks
     }
 
-    /// Whether a change is proven, but this node cannot tell if that change has removed this operator.
+    /// Returns true if a proven change may have removed this operator without this node knowing.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has signed a report of new key shares, it took part in the ceremony. So it knows who was removed.
@@ -485,7 +479,8 @@ impl Ends {
         }
         let Some(proven_change) = self.end() else { return false };
         // The change's suggestion names the removed operators, so a node that has the suggestion can tell. Peers send the suggestion along
-        // with the proof if somebody was removed. But a faulty peer or release 0.4.0 may leave it out, so its absence shows nothing.
+        // with the proof if somebody was removed. But a faulty peer or release 0.4.0 may leave it out, so a missing suggestion does not
+        // mean that nobody was removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }

@@ -78,8 +78,8 @@ impl Entry {
 
     /// Returns the operators that have not answered.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
-        let not_approving = &self.needed.operators - &self.said(Kind::Approval);
-        &not_approving - &self.against()
+        let answered = &self.approved() | &self.against();
+        &self.needed.operators - &answered
     }
 
     /// Whether this node's operator approved the suggestion on this machine.

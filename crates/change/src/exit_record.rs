@@ -94,25 +94,26 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // The map is indexed by a sentence's text before and after the number of validators. So holders with the same text share a
-        // sentence.
-        let mut validators_by_text: BTreeMap<(String, &str), BTreeSet<GroupKey>> = BTreeMap::new();
+        // Group the holders whose sentences differ only in the validator count.
+        let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
             if !selected.is_empty() {
-                validators_by_text.entry(holder.sentence_parts(lock)).or_default().extend(selected);
+                let wording = holder.sentence(lock, 0);
+                let (_, keys) = groups.entry(wording).or_insert((*holder, BTreeSet::new()));
+                keys.extend(selected);
             }
         }
         let mut sentences = Vec::new();
-        for ((before, after), keys) in validators_by_text {
-            sentences.push(format!("{before} {}{after}", count(keys.len(), "validator")));
+        for (holder, keys) in groups.into_values() {
+            sentences.push(holder.sentence(lock, keys.len()));
         }
         sentences
     }
 }
 
 impl Holder {
-    /// Returns who has received signatures of exits through this suggestion. Returns `None` if the operator `me` has nothing to record yet.
+    /// Returns who may hold signed exits because of this suggestion, or `None` if there is nothing to record yet.
     ///
     /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
@@ -130,8 +131,7 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author is recorded once it has this operator's signatures, or has enough other signatures to complete the exits. The author
-        // can sign in secret, so it always counts as one signer.
+        // The author counts as a holder once it has our signatures, or enough others to complete the exits with its own.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;
@@ -155,21 +155,19 @@ impl Holder {
         }
     }
 
-    /// Returns the text that tells the operator which exit signatures this party holds, in two parts. The caller puts a count such as "3
-    /// validators" between the parts. The second part ends the sentence, and adds a warning.
-    fn sentence_parts(self, lock: &Lock) -> (String, &'static str) {
+    /// Tells the operator which exit signatures this party holds, and warns of the risk.
+    fn sentence(self, lock: &Lock, validator_count: usize) -> String {
+        let validators = count(validator_count, "validator");
         match self {
-            Holder::Operator(_) => (
-                format!("{} has exit files of", self.name(lock)),
-                ". Whoever has such a file can exit its validator at any time",
+            Holder::Operator(_) => format!(
+                "{} has exit files of {validators}. Whoever has such a file can exit its validator at any time",
+                self.name(lock)
             ),
-            Holder::File => (
-                "files have partial exits of".to_owned(),
-                ". Partial exits of enough operators make a complete exit",
+            Holder::File => format!(
+                "files have partial exits of {validators}. Partial exits of enough operators make a complete exit"
             ),
-            Holder::Cluster => (
-                "the nodes have got partial exits of".to_owned(),
-                ". Partial exits of enough operators make a complete exit",
+            Holder::Cluster => format!(
+                "the nodes have got partial exits of {validators}. Partial exits of enough operators make a complete exit"
             ),
         }
     }

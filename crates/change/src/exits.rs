@@ -13,10 +13,10 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two possible records that the operator has cancelled this exit. The first covers only this exit, and the second covers all
-/// exits of the validator. `epoch` is the epoch in the exit message.
+/// Returns the two markers that can cancel this exit: one for this exit alone, one for all of the validator's exits. `epoch` is the epoch
+/// in the exit message.
 ///
-/// The caller looks these records up in its storage. It deletes both if the operator later signs or approves the exit.
+/// The caller looks these markers up in its storage. It deletes both if the operator later signs or approves the exit.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }

@@ -165,8 +165,8 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // This action is sent even if the engine caused the change itself. A recording of the engine's inputs may begin after the slashing.
-        // Without this action among the inputs, a replay would run with the brake released.
+        // Send `PassBrake` even if the engine found the slashing itself, so that a replay of inputs recorded after the slashing also has
+        // the brake on.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -248,9 +248,8 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have made
-    /// the peers' ledgers *promise* to stop at an expiry epoch. The restored ledger lacks that promise, so this node would sign beyond the
-    /// expiry. Therefore a peer is doubted if its ledger may have an expiry.
+    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have set an
+    /// expiry for these shares, which the restored ledger lacks. So doubt peers whose ledger may have an expiry.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -292,8 +291,7 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Tells the operator that the key shares were replaced, if more than f peers announce the hash of unknown shares. The finding is made
-    /// only after this state has lasted for `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Sets `are_shares_replaced` once more than f peers have announced unknown shares for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // Each of these two findings means that more than f peers announce other shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -333,8 +331,7 @@ impl Lifecycle {
 
     /// Emits the action that makes a *parcel*, an encrypted copy of this lock's key shares, unless the existing parcel is up to date.
     ///
-    /// A parcel is encrypted for the node's backups, each of which holds a secret key. So a parcel becomes outdated when that list of
-    /// backups changes, for example because the operator discards a backup.
+    /// Each backup has a key pair, and the parcel is encrypted to their public keys. Adding or discarding a backup can make it outdated.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
@@ -351,8 +348,7 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the secret with which a restored node decrypts its peers' copies of its key shares. The secret stays until the restore is
-    /// complete, and a threshold of nodes run this node's lock.
+    /// Deletes the recovery secret once the restore is complete and a threshold of nodes run this lock.
     fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
@@ -361,7 +357,7 @@ impl Lifecycle {
         let Disk { node_state, has_secret, .. } = facts.disk;
         let is_lock_replaced = facts.ends.end().is_some();
         let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
-        // A node counts as restored only until its safety checks have passed.
+        // `is_restored` is true only while the checks after a restore are pending.
         let are_checks_pending = node_state.is_restored();
         let is_restore_complete = is_lock_current && !are_checks_pending;
         if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
@@ -408,8 +404,7 @@ impl Lifecycle {
             self.prepare_handover(next, last_epoch, facts, step);
             self.poll_last_duties(last_epoch, facts, step)
         } else if is_recovered && facts.disk.is_ceremony_over {
-            // The lock only adds validators, and no peer needs this node for the ceremony any more. Nodes normally take turns to restart.
-            // But this lock was recovered after a restore, so the peers restarted long ago, and this node need not wait.
+            // A recovered lock that only adds validators: the peers switched long ago, so switch now without waiting for a turn.
             true
         } else {
             self.schedule_added_validators(next, facts, step)
@@ -453,8 +448,7 @@ impl Lifecycle {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
         let lock_found_epoch = *self.next_lock_found_in.get_or_insert(epoch);
-        // Peers may still need this node to finish the ceremony. So the node delays its restart, but only for a limited time. A turn that
-        // is already scheduled stays scheduled.
+        // Peers may still need this node to finish the ceremony. Schedule the restart once the ceremony is over or the wait has timed out.
         let may_schedule = facts.disk.is_ceremony_over
             || switch::has_waited_for_ceremony(lock_found_epoch, epoch)
             || self.turn.is_some();
@@ -462,7 +456,8 @@ impl Lifecycle {
             return false;
         }
         let mut turn = self.turn.unwrap_or(Turn { slot: next_own_slot, postponements: 0, has_asked: false });
-        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, facts, step);
+        let is_due =
+            if next.is_verified { self.poll_turn(&mut turn, next_own_slot, facts, step) } else { false };
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
@@ -494,12 +489,13 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, `poll_deadline` sets `step.wake` to
-    /// the time of the next check.
+    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, schedules the next check in
+    /// `step.wake`.
     ///
     /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
     fn poll_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
-        if !poll_deadline(self.spec.slot_start_ns(turn.slot), facts, step) {
+        let has_slot_begun = poll_deadline(self.spec.slot_start_ns(turn.slot), facts, step);
+        if !has_slot_begun {
             return false;
         }
         // The decision below needs fresh reports. So the peers are asked, once per turn, whether they can sign.
@@ -553,13 +549,12 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the key shares that a peer announces, if they differ from this node's shares.
 ///
-/// `other_shares` comes from the peer's main node. After `phalanx edit`, the peer may also run a second node, which announces the new
-/// shares as `second_shares`. These count only if this node has missed that change.
+/// A peer's second node (after `phalanx edit`) counts only if we missed the change.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
     }
-    // The ledger of each participant promises an expiry epoch for the old shares. So a promise shows who took part in the change.
+    // Every participant in a change stores an expiry for its old shares. If the peer has one and we do not, we missed the change.
     let has_peer_stored_expiry = peer.has_promised;
     let have_we_stored_expiry = disk.promised.is_some();
     let have_we_missed_change = has_peer_stored_expiry && !have_we_stored_expiry;
@@ -576,7 +571,7 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the node's next key shares take over, if the node has such shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The operators' reports name the same epoch. So does the ledger, which has promised to sign nothing after it.
+        // The next lock is unreadable, so take its epoch from the operators' reports, or else from the ledger's promise.
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch

@@ -109,8 +109,7 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Decides whether a node that starts `now` may skip the rollback check. If so, returns the time since which the node counts as
-    /// running. Returns `None` if the first slot of the shares is already over.
+    /// Returns the start time to assume for a node that may skip the rollback check, or `None` if the shares' first slot is over.
     ///
     /// An `UnusedShares` exists only for shares that no process has used. So the node cannot have forgotten a signature or a consensus
     /// message.
@@ -123,7 +122,7 @@ impl UnusedShares {
         if now.0 >= end_of_first_slot {
             return None;
         }
-        // The node counts as running since before the first slot, so that it takes part in that slot's duties.
+        // Backdate the start to before the first slot, so that the node performs that slot's duties.
         let just_before_first_slot = Time(begin - 1);
         Some(now.min(just_before_first_slot))
     }
@@ -199,7 +198,7 @@ impl NodeState {
         if epochs == 0 {
             return Watch::Skipped;
         }
-        // `self.wait` is set if an earlier start began a doppelganger check and did not finish it.
+        // Resume a check that an earlier start did not finish.
         let has_unfinished_check = self.wait.is_some();
         if has_unfinished_check {
             return Watch::GoesOn;

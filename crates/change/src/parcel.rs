@@ -47,18 +47,19 @@ impl Generation {
         }
     }
 
-    /// Whether a node with the `present` lock may switch to this lock. `last_epoch` is `Some` if the operators' reports prove that the
+    /// Whether a node with the `present` lock may switch to this lock. `present_expiry` is `Some` if the operators' reports prove that the
     /// present key shares expire after that epoch.
-    pub fn replaces(&self, present: &Generation, last_epoch: Option<Epoch>) -> bool {
+    pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // This lock keeps the present key shares, so it is useful only if it adds validators and these shares do not expire.
-            let do_shares_expire = last_epoch.is_some();
+            let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
-        // Key shares take over after their `last_old_epoch`, where `None` sorts before every epoch. Shares that took over later are newer.
+        // `last_old_epoch` is the last epoch of the previous shares (`None` for a cluster's first shares), so a higher value means newer
+        // shares.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The two sets of shares must not both sign in one epoch. That can be checked only if `last_epoch` is known.
-        let is_free_of_overlap = last_epoch.is_none() || self.last_old_epoch >= last_epoch;
+        // The two sets of shares must not both sign in one epoch. That can be checked only if `present_expiry` is known.
+        let is_free_of_overlap = present_expiry.is_none() || self.last_old_epoch >= present_expiry;
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
@@ -125,8 +126,8 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// There is one exception: an old parcel exists (`has_parcel`), and the operator has discarded all backups of other locks. Whoever
-    /// finds a discarded backup could open the old parcel. A new parcel has to overwrite it, so the backups of `lock` are used after all.
+    /// Exception: if only backups of `lock` remain and a parcel exists, returns their keys. The new parcel then overwrites the old one,
+    /// which a discarded backup could open.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;

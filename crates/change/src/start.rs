@@ -106,8 +106,7 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Decides which checks a start runs. A node that trusts its ledger skips the rollback check. `watch` is the decision about the
-    /// doppelganger check.
+    /// Decides whether the node runs the rollback check (unless `trusts_ledger`) and the doppelganger check (`watch`) at startup.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =

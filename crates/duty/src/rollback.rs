@@ -139,9 +139,7 @@ impl RollbackCheck {
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// This node has missed the signatures that were sent while it was down. But peers resend their latest signatures, which include
-    /// everything from a downtime of up to `max_downtime_ns`. After such a short downtime, this node therefore counts as having recorded
-    /// without a break.
+    /// Peers resend their signatures of the last `max_downtime_ns`, so a shorter downtime leaves no gap in our record.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -242,8 +240,7 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // `linked_since` is the start of the current period in which the peer's messages have arrived without a gap. After a silence, that
-        // period starts now.
+        // Since when the peer's messages have arrived without a gap, or `now` if the peer has been silent.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let second_process = self.duplicates.other_of(to, &query.instance, now);
         WatermarkReply {
@@ -268,8 +265,7 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp of a peer's reply. `at` is by the peer's clock, and the next query repeats it. That shows the peer that this
-    /// process has received the reply, and so was running at that time.
+    /// Stores the peer's timestamp from its reply. Our next query echoes it, to prove that this process was running then.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }

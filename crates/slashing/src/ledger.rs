@@ -112,8 +112,8 @@ impl<S: Store> Ledger<S> {
 
     /// Makes this ledger continue a closed ledger of the same process, after the store was reopened.
     ///
-    /// A freshly opened ledger assumes that other processes wrote all stored records. But this process wrote some of them before the
-    /// reopening. So that assumption is replaced by `inherited`, the closed ledger's watermarks of what other processes have signed.
+    /// Carries `inherited` (what other processes signed) over from the closed ledger. Otherwise the reopened ledger would attribute this
+    /// process's own records to other processes.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
@@ -282,8 +282,9 @@ impl<S: Store> Ledger<S> {
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: `seen` is not higher, but the ledger's source epoch may be too low. Nothing is written. The caller should check
-    ///   whether any peer reports a higher source.
+    /// - *Possibly behind*: the ledger's target is more than one epoch after its source. An earlier call may have raised only the target
+    ///   (one peer suffices) and not the source (needs f + 1). Nothing is written. The caller should check whether any peer reports a
+    ///   higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -296,8 +297,8 @@ impl<S: Store> Ledger<S> {
             let Some(history) = self.histories.get(&validator.key) else { continue };
             batch.floors.push((validator.key, history.watermark().raised_to(validator.seen).into()));
             for record in history.records() {
-                if may_conflict_with_other_process(record.what, validator) {
-                    // A second record without a signing root keeps the ledger from permitting this message again.
+                if may_conflict_with_other_process(record.what, validator.ledger, validator.seen) {
+                    // Add a copy without a signing root, so that a repeat counts as a conflict.
                     batch.records.push((validator.key, Record { signing_root: None, ..record }));
                 }
             }
@@ -312,16 +313,11 @@ impl<S: Store> Ledger<S> {
         for validator in &behind {
             self.inherited.raise(validator.key, validator.seen);
         }
-        // One peer's report can raise the target, but raising the source takes f + 1 peers. So an earlier call may have raised only the
-        // target, and the ledger may still lack an attestation with a higher source.
-        //
-        // A source is normally the epoch just before its target. If the two are further apart, the source may have been left behind.
         let possibly_behind = others.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which the ledger lacks a signature of another process, whether earlier or still running. `seen` has the
-    /// highest such signatures, as peers report them.
+    /// Returns the validators for which peers saw (`seen`) another process of this node sign something that the ledger lacks.
     ///
     /// Only the highest epochs and slots are compared, so a newer record of this process would hide a missing signature. Unlike
     /// [`behind`](Ledger::behind), this function therefore leaves out this process's records.
@@ -330,11 +326,10 @@ impl<S: Store> Ledger<S> {
         comparisons.filter(Behind::is_certain).collect()
     }
 
-    /// Pairs the highest signatures of other processes (`seen`) with the ledger's [`Inherited`] watermarks. These watermarks leave out this
-    /// process's records, which could hide a missing signature.
+    /// Pairs the highest signatures of other processes (`seen`) with the ledger's [`Inherited`] watermarks. This process's own records are
+    /// excluded, because a newer one could mask a signature that the ledger lacks.
     ///
-    /// Every known validator in `seen` gets a [`Behind`], even if the ledger is up to date. The ledger lacks a signature only where
-    /// [`Behind::is_certain`] is true.
+    /// Returns one comparison for each known validator. The ledger is behind only where [`Behind::is_certain`] is true.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -422,15 +417,15 @@ impl<S: Store> Ledger<S> {
 }
 
 /// Whether this process has permitted the recorded `message`, and another process may have signed for the same target or slot.
-///
-/// `comparison` comes from `compare_with_inherited`. Its field `ledger` is the [inherited](Inherited) watermark, and `seen` is what peers
-/// have seen of the other process.
-fn may_conflict_with_other_process(message: Signable, comparison: &Behind) -> bool {
-    let inherited = comparison.ledger;
+fn may_conflict_with_other_process(
+    message: Signable,
+    inherited: Watermark,
+    seen_by_peers: Watermark,
+) -> bool {
     // Only this process can have recorded a message above the inherited watermark.
     let was_permitted_here = inherited.is_below(message);
-    // The other process may have signed any target or slot up to `seen`. So the message is safe only if `seen` is below it.
-    let is_safe = comparison.seen.is_below(message);
+    // The other process may have signed any target or slot up to `seen_by_peers`. So only a higher message is safe.
+    let is_safe = seen_by_peers.is_below(message);
     was_permitted_here && !is_safe
 }
 

@@ -90,8 +90,8 @@ impl Watermark {
         }
     }
 
-    /// Whether `what` may be slashable together with a message at or below this watermark. A safe message has a higher target or slot than
-    /// the watermark, and no earlier source.
+    /// Whether `what` could conflict with an already signed message: its target or slot is at or below the watermark's, or its source is
+    /// below the watermark's.
     pub fn conflicts_with(&self, what: Signable) -> bool {
         let is_source_earlier = match what {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),

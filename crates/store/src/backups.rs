@@ -48,8 +48,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // A backup can be made without keystores, for example if a remote signer has the shares. So a backup of the present lock is enough to
-    // end the reminder.
+    // No backup has the shares, but they may be in a remote signer. So accept any backup of the present lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(

@@ -41,7 +41,7 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     if !ledger_setup::exists(path)? {
         return Ok(BTreeSet::new());
     }
-    // `exists` is also true for a broken symbolic link. That is the only case in which the read finds no file.
+    // The path exists, so "not found" can only mean a broken symbolic link.
     let advice_if_not_found = "Delete the link";
     let json = cluster_files::read(WHAT, path, advice_if_not_found, MAX_BYTES)?;
     // The file is only written after a slashing. So even a damaged file shows that a validator was slashed.

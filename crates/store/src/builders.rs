@@ -28,7 +28,13 @@ pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
     directory::replace_file(&data.path(names::BUILDERS), &json, 0o644)
 }
 
-/// Parses a builder's URL. The resulting builder lists no public keys, and is trusted with no payment (`trusted_gwei` is 0).
+const SPECIAL_CHARACTERS_NEED_HEX: &str = "write this data after #0x in hexadecimal";
+
+fn wrong_data_length() -> String {
+    format!("the data to sign for a builder has 1 to {DATA_MAX} bytes")
+}
+
+/// Parses a builder's URL. The resulting builder has no public keys, and `trusted_gwei` is 0.
 ///
 /// A proposer signs some data to authenticate its requests to a builder. The URL's fragment gives that data, as text or as hex after `0x`.
 /// Without a fragment, the data is the host name.
@@ -43,11 +49,11 @@ pub fn from_url(url: &Url) -> Result<Builder, String> {
             const_hex::decode(hex).map_err(|_| "the data after #0x has to be whole bytes in hexadecimal")?
         }
         // A URL escapes some characters with `%`, so the text may not be what the operator has typed.
-        Some(text) if text.contains('%') => return Err("write this data after #0x in hexadecimal".to_owned()),
+        Some(text) if text.contains('%') => return Err(SPECIAL_CHARACTERS_NEED_HEX.to_owned()),
         Some(text) => text.as_bytes().to_vec(),
     };
     if !(1..=DATA_MAX).contains(&data.len()) {
-        return Err(format!("the data to sign for a builder has 1 to {DATA_MAX} bytes"));
+        return Err(wrong_data_length());
     }
     let mut address = url.clone();
     address.set_fragment(None);

@@ -78,8 +78,7 @@ impl ChainFile {
             self.warn_that_ignored(&contradiction.to_string());
             return Ok(Some(built_in_chain));
         }
-        // Each source knows that its list of forks is final up to its epoch `settled`. The two lists do not contradict each other, so the
-        // later epoch applies.
+        // `settled` is the epoch up to which a fork list is final. The two lists agree, so take the later `settled`.
         let settled = stored.settled.max(built_in_chain.settled);
         Ok(Some(KnownChain { settled, ..stored }))
     }

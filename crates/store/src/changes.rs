@@ -181,8 +181,7 @@ impl StoredBoard {
         self.write(statement.id(), &format!("{kind}-{}.json", statement.operator), &statement.to_json())
     }
 
-    /// Stores the operator's approval in two files. The consent file stays on this machine, and holds the operator's partial signatures
-    /// until enough operators have approved. The other file holds the statement from [`Board::approve`].
+    /// Stores the `approval` statement. Keeps `signatures` in a local consent file until enough operators have approved.
     ///
     /// `signatures` is empty if the change needs a ceremony.
     ///

@@ -56,7 +56,7 @@ pub struct Membership {
     keys: Arc<KeyTable>,
     /// The marker to write once the builder registrations are verified too. `None` if the marker exists, or if the operator skips the
     /// checks.
-    pub(crate) marker: Option<VerifiedMarker>,
+    pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 
 impl Membership {
@@ -69,7 +69,7 @@ impl Membership {
         let (lock, json) = read_lock(config.data.lock())?;
         // If the key cannot be loaded, that error is returned only further down. So errors in the lock are reported first.
         let key_result = load_key(&config.private_key_file);
-        // The signatures of the operators' wallets are checked here, unless the caller has verified them already.
+        // The marker file records that this lock was verified, and whether that included the wallets' signatures.
         let checks_wallets = !config.wallets_verified;
         let mut marker = None;
         if let Ok(node_key) = &key_result
@@ -91,7 +91,7 @@ impl Membership {
             share,
             lock_file: config.data.lock().to_owned(),
             keys: Arc::new(validator_keys),
-            marker: if was_verified { None } else { marker },
+            marker_to_write: if was_verified { None } else { marker },
         })
     }
 

@@ -36,9 +36,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// For the lock and the ledger, this is the configured path. Every other file lies beside one of these two.
-    ///
-    /// Some other files can be moved by a command-line flag (`Place::Flag`). This function returns their default path, beside the lock.
+    /// For the lock and the ledger, this is the configured path. Other files lie beside the lock or the ledger. If a flag can move a file,
+    /// this returns its default path.
     ///
     /// # Panics
     /// The table lacks the name.

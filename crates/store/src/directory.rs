@@ -248,8 +248,8 @@ pub fn write_new(
     })
 }
 
-/// Replaces a file atomically, so that after a crash it has either the old or the new content. If the old file belongs to the directory's
-/// owner, the new file gets that owner too.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. Keeps the file's owner if that user also
+/// owns the directory.
 ///
 /// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///
@@ -267,21 +267,28 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
-    // Write the draft and rename it. If either step fails with an I/O error, that error is handled below.
-    let rename_result = match write_owned_like(&draft, bytes, mode, metadata_to_keep.as_ref()) {
-        Ok(()) => fs::rename(&draft, path),
-        Err(Error::Write { cause, .. }) => Err(cause),
-        Err(error) => return Err(error),
-    };
-    let cause = match rename_result {
-        Ok(()) => return sync_directory(&parent),
-        Err(cause) => cause,
-    };
-    // The draft could not be written or renamed, so the file may have to be overwritten in place.
-    let written = overwrite_instead(path, bytes, cause);
-    // The draft is removed only now, so that a crash while overwriting does not lose the content.
-    let _ = fs::remove_file(&draft);
-    written
+    match write_and_rename(&draft, path, bytes, mode, metadata_to_keep.as_ref()) {
+        Ok(()) => sync_directory(&parent),
+        Err(Error::Write { cause, .. }) => {
+            let written = overwrite_instead(path, bytes, cause);
+            // The draft is removed only now, so that a crash while overwriting does not lose the content.
+            let _ = fs::remove_file(&draft);
+            written
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Writes `draft` with the owner of `model`, and renames it to `path`.
+fn write_and_rename(
+    draft: &Path,
+    path: &Path,
+    bytes: &[u8],
+    mode: u32,
+    model: Option<&fs::Metadata>,
+) -> Result<(), Error> {
+    write_owned_like(draft, bytes, mode, model)?;
+    fs::rename(draft, path).map_err(|cause| write_error(path, cause))
 }
 
 /// Maps the name of a temporary file of [`replace_file`] to the name of its target: `.NAME.draft-PID` gives `NAME`. Returns `None` for any
@@ -300,8 +307,8 @@ pub fn give_to_owner_of_parent(path: &Path) {
     }
 }
 
-/// Overwrites a file in place after a rename has failed with `cause`, if the cause is a mount point or a read-only directory. The file
-/// keeps its permissions. Any other cause is returned as the error.
+/// Fallback for a failed rename: overwrites the file in place if it is a mount point or its directory is read-only. Otherwise returns
+/// `cause`. The file keeps its permissions.
 pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     let is_rename_impossible =

@@ -25,7 +25,7 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
     let path = data.path(names::ENDS);
     let mut json = Vec::new();
     if ledger_setup::exists(&path)? {
-        // `exists` is also true for a broken symbolic link. That is the only case in which the read finds no file.
+        // The path exists, so "not found" can only mean a broken symbolic link.
         let advice_if_not_found = "Delete the link";
         json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
     }

@@ -166,9 +166,7 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Returns whether this complete exit must be withheld, because the operator has dropped (cancelled) it.
-    ///
-    /// If so, the call may also write a file, which keeps the exit withheld after a downgrade to release 0.3.0.
+    /// Whether the operator has cancelled this exit. If so, also records that in the format of release 0.3.0, in case of a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {
@@ -179,7 +177,7 @@ impl ExitStore {
 
     /// Records the cancellation of this exit in the form that release 0.3.0 understands, in case of a downgrade.
     ///
-    /// One file can cancel all exits of a validator, but release 0.3.0 ignores that file. It needs a separate file for each cancelled exit.
+    /// This release can cancel all exits of a validator with one file. Release 0.3.0 needs one file per exit.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
             // An error is ignored, because this release does not need the file. The next call retries the write.

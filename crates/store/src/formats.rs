@@ -181,10 +181,9 @@ impl Format {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
         // The Beacon API wraps its responses in a field `data`. A signing history also has a field `data`, but with other fields beside
         // it.
-        let has_other_fields = fields.len() != 1;
-        let is_own_field = self == Format::HISTORY && has_other_fields;
-        let data = if is_own_field { None } else { fields.get("data") };
-        match data.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
+        let is_bare_history = self == Format::HISTORY && fields.len() != 1;
+        let wrapped = if is_bare_history { None } else { fields.get("data") };
+        match wrapped.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
             Some(inner) => self.collect_from_value(inner.get(), levels_left.checked_sub(1)?, found)?,
             None => found.push(json.to_owned()),
         }

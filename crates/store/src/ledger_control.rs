@@ -41,10 +41,11 @@ pub struct LedgerControl {
 }
 
 impl LedgerControl {
-    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later.
+    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later. A ceremony asks for this
+    /// before it replaces the key shares.
     ///
     /// # Errors
-    /// - The key shares already have an expiry. An earlier ceremony has set it, so this lock must not be changed again.
+    /// - An earlier ceremony has already set the shares' expiry.
     /// - No node answers, and the ledger file cannot be used instead. Using the file needs both `is_node_stopped` and `clock`.
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
@@ -98,7 +99,7 @@ impl LedgerControl {
     /// Whether a node listens on the ledger's control socket. A node that listens but fails to reply counts as running.
     pub async fn is_node_running(&self) -> bool {
         let socket = server::socket_path(self.data.ledger());
-        // `Command::Unchanged` only asks whether the key shares have an expiry. It has no side effects, so it serves as a ping.
+        // A read-only command serves as a ping.
         let reply = codec::request(&socket, self.lock_hash, Command::Unchanged).await;
         // `Ok(None)` is the only result which shows that no node listens.
         !matches!(reply, Ok(None))
@@ -139,10 +140,12 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            // This command makes the ledger promise to sign nothing after `last_epoch`. A new or stricter promise in a copy would not stop
-            // the real node.
+            // This command makes the ledger promise to sign nothing after `last_epoch`. A promise written to a copy would not bind the real
+            // node.
             Command::Promise(last_epoch) => {
-                ledger.handover().is_none_or(|stored| stored.last_epoch > last_epoch)
+                let is_already_promised =
+                    ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);
+                !is_already_promised
             }
             Command::Unchanged | Command::Release => false,
         };

@@ -78,20 +78,21 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 
 /// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
 ///
-/// `network` is the chain's genesis validators root. If it is `None`, the root in the files is assumed to be right.
+/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root in the files is assumed to be right.
 ///
 /// # Errors
 /// The errors of [`open_ledger`]. But here it is no error if another process uses the ledger.
-pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
+pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
+    // There must be a ledger, or a history from which to create one.
     require(data)?;
     let ledger_exists = exists(path)?;
     let contents = if ledger_exists { Some(SqliteStore::examine(path, None)?) } else { None };
-    let network_in_files = match &contents {
+    let root_in_files = match &contents {
         Some(stored) => Some(stored.genesis_validators_root),
         None => declared(data)?.map(|(_, history)| history.metadata.genesis_validators_root),
     };
-    let expected_owner = owner(lock, network.or(network_in_files).unwrap_or_default());
+    let expected_owner = owner(lock, genesis_root.or(root_in_files).unwrap_or_default());
     let unknown = match contents {
         Some(stored) => {
             let known = stored.validators.iter().map(|(key, _)| key).collect();
@@ -99,6 +100,7 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
         }
         None => expected_owner.validators.clone(),
     };
+    // Each validator that the ledger lacks needs a declared history.
     require_declared(path, &unknown, declaration::read_all(data, &expected_owner)?)?;
     // The path is tested again, because a node's first start may have created the ledger meanwhile.
     if exists(path)? {
@@ -163,45 +165,56 @@ pub fn import(
     let ledger_exists = exists(path)?;
     let unknown = unknown_validators(path, owner)?;
     let earlier_histories = usable_declared_histories(data, owner)?;
-    if unknown.is_empty() && earlier_histories.is_empty() {
+    let has_nothing_to_declare = unknown.is_empty() && earlier_histories.is_empty();
+    if has_nothing_to_declare {
         let imported = with_ledger_path(path, open(path, owner)?.import(history, strategy))?;
         return Ok(ImportOutcome { imported, missing: Vec::new() });
     }
-    let mut to_declare = match strategy {
+    let to_declare = match strategy {
         Strategy::Complete => history.clone(),
         Strategy::Minimal => {
             reduce_to_watermarks(owner, history).map_err(|error| rules_error(path, error))?
         }
     };
-    if ledger_exists {
-        // Only validators that the ledger lacks are declared. A declaration may stay for a long time, and the ledger may be lost meanwhile.
-        // If the declaration listed the other validators too, a new ledger would start from their outdated history.
-        let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
-        to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
-    }
-    // The new declaration overwrites the file from earlier imports. That file may list further validators, so its content is merged in.
-    let all = [to_declare].into_iter().chain(earlier_histories);
-    let merged = Interchange::join(all).map_err(|error| rules_error(path, error))?;
-    let listed_keys = merged.keys();
-    let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
-    if !listed_keys.is_empty() {
-        declaration::write(data, &merged)?;
-    }
+    let missing = write_declaration(data, to_declare, earlier_histories, unknown, ledger_exists)?;
     let imported = if missing.is_empty() {
         import_for_all_validators(data, owner, history, strategy)?
     } else if ledger_exists {
         import_for_known_validators(path, history, strategy, trial_report)?
     } else {
-        // No ledger can be created yet, so the trial's report is the only one.
+        // No ledger can be created yet, so return the trial's report.
         trial_report
     };
     Ok(ImportOutcome { imported, missing })
 }
 
+/// Writes `to_declare` to the declaration file. Returns the `unknown` validators that still have no history.
+fn write_declaration(
+    data: &DataDirectory,
+    mut to_declare: Interchange,
+    earlier_histories: Vec<Interchange>,
+    unknown: Vec<GroupKey>,
+    ledger_exists: bool,
+) -> Result<Vec<GroupKey>, Error> {
+    if ledger_exists {
+        // Leave out validators that the ledger has: their history in this file would go stale, and be imported if the ledger were lost.
+        let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
+        to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
+    }
+    // The new declaration overwrites the file from earlier imports. That file may list further validators, so its content is merged in.
+    let all = [to_declare].into_iter().chain(earlier_histories);
+    let merged = Interchange::join(all).map_err(|error| rules_error(data.ledger(), error))?;
+    let listed_keys = merged.keys();
+    let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
+    if !listed_keys.is_empty() {
+        declaration::write(data, &merged)?;
+    }
+    Ok(missing)
+}
+
 /// Reads the signing histories that wait in files for their import.
 ///
-/// A file is renamed after its import, and is skipped here if it cannot be renamed. Such a file would be imported again if the ledger were
-/// lost, and the new ledger would start with an outdated history.
+/// Skips files that cannot be renamed to mark them as imported: if the ledger were lost, their outdated history would be imported again.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -220,8 +233,7 @@ fn import_for_all_validators(
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // The caller has written the history of new validators to a file, which is imported first. Importing `history` then updates the
-    // validators that the ledger already had.
+    // First import the file that the caller wrote for the new validators. Then import `history` for the existing ones.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -246,8 +258,7 @@ fn import_for_known_validators(
 /// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
 /// merged.
 ///
-/// An empty history is special: it says that every validator that the ledger lacks has never signed. If one file is empty in this way, only
-/// that history is returned, and the other files are ignored.
+/// An empty history means that the validators missing from the ledger have never signed. If any file has one, only that file is returned.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -279,7 +290,8 @@ pub fn declare(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, E
     declaration::write(data, history)
 }
 
-/// Returns the owner's validators that the ledger does not have, which is all of them if there is no ledger.
+/// Returns the owner's validators that the ledger does not have, which is all of them if there is no ledger. Returns an empty list if the
+/// ledger belongs to another cluster or network.
 ///
 /// # Errors
 /// The ledger is damaged or in use by another process, or the disk fails.
@@ -389,8 +401,7 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 /// Checks that the operator's signing history files (`declared`) list every validator that the ledger does not know yet (`unknown`). An
 /// exported history can lack validators by mistake. On success, returns `declared` unchanged.
 ///
-/// A file counts only if it can be renamed to mark it as imported. An unmarked file would be used again if the ledger were lost. The new
-/// ledger would then lack everything that was signed since the first import.
+/// Ignores files that cannot be renamed after import: if the ledger were lost, their outdated history would be imported again.
 fn require_declared(
     path: &Path,
     unknown: &[GroupKey],

@@ -96,15 +96,10 @@ impl NodePaths {
         replace_file(self.data.lock(), &lock, 0o444)
             .map_err(|error| refuse("--lock-file", self.data.lock(), error.to_string()))?;
         crate::directory::give_to_owner_of_parent(self.data.lock());
-        // A switch moves the ledger away and creates a new one. That fails for a link or a mounted file. The operator has to give the
+        // A switch moves the ledger away and creates a new one. That fails for a symlink or a mount point. The operator has to give the
         // file's real path, or mount the whole directory.
         if self.data.ledger().is_symlink() || is_mount_point(self.data.ledger()) {
-            let why = format!(
-                "{} is a link or is mounted by itself, so the node cannot put a new ledger in its place. Name the file in its own \
-                 directory, or change the cluster with `phalanx edit`",
-                self.data.ledger().display()
-            );
-            return Err(Error::Setting { flag: "--slashing-ledger-file", why });
+            return Err(self.ledger_is_symlink_or_mount_point());
         }
         // A lock rotation writes its keystores directly into this directory, where they would hide any keystores in subdirectories. So
         // the directory must already have Phalanx's own layout: files named `keystore-*` that state their public key.
@@ -126,6 +121,15 @@ impl NodePaths {
         let trial = self.keystores.join(names::DRAFT);
         let tried = fs::write(&trial, []).and_then(|()| fs::remove_file(&trial));
         tried.map_err(|cause| refuse("--validator-keys-dir", &self.keystores, cause.to_string()))
+    }
+
+    fn ledger_is_symlink_or_mount_point(&self) -> Error {
+        let why = format!(
+            "{} is a link or is mounted by itself, so the node cannot put a new ledger in its place. Name the file in its own \
+             directory, or change the cluster with `phalanx edit`",
+            self.data.ledger().display()
+        );
+        Error::Setting { flag: "--slashing-ledger-file", why }
     }
 }
 
@@ -211,8 +215,8 @@ impl LockRotation {
         self.require_no_change_under_way()?;
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // The next lock's directory must record the ID of a suggestion, but a recovered lock has none. So the lock's hash stands in. No
-        // suggestion has that ID, so the node never tells its peers that it has carried one out.
+        // `begin` needs a suggestion ID, and a recovered lock has none. Use the lock hash: it matches no suggestion, so none is reported as
+        // done.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -361,8 +365,8 @@ impl FirstEpoch {
         replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
     }
 
-    /// Reads the marker of unused key shares. Returns the hash of the lock with these shares, and the epoch after which they take over.
-    /// Returns `None` if the file is missing or damaged.
+    /// Reads the marker that says the new key shares have never signed. Returns the new lock's hash and the old shares' last epoch. Returns
+    /// `None` if the file is missing or damaged.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
         let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
         let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;

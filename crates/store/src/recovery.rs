@@ -31,8 +31,8 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the [`Generation`] of `lock`, which orders the locks of a cluster. A lock is newer if its key shares took over later. The node
-/// has stored that epoch for its present shares.
+/// Returns the [`Generation`] of `lock`. Generations are ordered by the epoch at which their shares took over, which is read from
+/// `SHARES_BEGIN`.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)

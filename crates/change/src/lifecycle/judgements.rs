@@ -56,8 +56,8 @@ impl Comparison {
         // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
         let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
-            // `Other` means that no different key shares were announced, so the change has probably just added validators. The nodes take
-            // turns to restart with such a lock, which takes several epochs.
+            // `Other`: the lock differs but, as far as we know, the shares do not. So the change probably only added validators. The nodes
+            // take turns to restart with such a lock, which takes several epochs.
             crate::switch::max_switch_epochs(nodes).saturating_mul(slots_per_epoch)
         } else {
             RESTART_SLOTS
@@ -93,8 +93,8 @@ impl RestoredShares {
     /// Without the operator's confirmation, all peers must confirm the shares by running this node's lock. A threshold is not enough,
     /// because outdated nodes that are cut off from the rest would confirm each other's shares.
     ///
-    /// `peers_with_last_epoch` are the peers whose ledgers have a last epoch for these shares. A ceremony has set that epoch, and may have
-    /// made newer shares. So such a peer does not confirm the shares.
+    /// Peers in `peers_with_last_epoch` do not count as confirming: a ceremony has set an expiry for these shares there, so newer shares
+    /// may exist.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,

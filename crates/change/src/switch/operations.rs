@@ -75,26 +75,25 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // A lock that only adds validators keeps the present key shares. If another change has replaced these shares meanwhile, the next
-        // lock is archived unused. A switch would leave the node unable to start: a ledger with an expiry opens only with the lock for
-        // which the expiry was stored.
+        // A lock that only adds validators keeps the present key shares. Discard such a lock if the shares were replaced meanwhile: their
+        // expired ledger opens only with the present lock.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // The node has made a copy of each pending exit, signed with the new shares. `SelectExits` deletes the copies whose original is
-            // gone. `ReplaceSignatures` later deletes all originals, so a second attempt must not run `SelectExits` again.
+            // First attempt only: after `ReplaceSignatures`, `SelectExits` would delete every re-signed exit.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // With `reports`, the node also signs its own report that the old lock was replaced, in case it stopped before doing so. A
-        // recovered lock gets no such report, because it may be several changes ahead of the old lock.
-        operations.push(StoreEnds { reports: !self.is_recovered });
+        // The node signs its own report that the old lock was replaced, in case it stopped before doing so. A recovered lock gets no such
+        // report, because it may be several changes ahead of the old lock.
+        let add_own_report = !self.is_recovered;
+        operations.push(StoreEnds { reports: add_own_report });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {

@@ -72,8 +72,8 @@ impl Engine {
         }
         let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
         if doppelganger_check.is_restored {
-            // The peers' attestations for this very duty usually end the check, because they show that the restored shares are current. The
-            // node can then still sign in time, so the request waits. `LedgerUnwitnessed` means that the ledger is not trusted yet.
+            // Wait instead of refusing: after a restore, the check ends once the peers attest with matching shares, usually in time for
+            // this duty.
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
@@ -109,9 +109,8 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// A quorum can decide without this node, so this node may never have checked the decided source. If the threshold is above the quorum,
-    /// more nodes must sign than have decided. These extra signers can stop a wrong source, but only if each checks the source itself. With
-    /// any other threshold, the check is skipped.
+    /// A quorum can decide without this node, so this node may never have checked the decided source. The check applies only if threshold >
+    /// quorum. A signature then needs nodes outside the deciding quorum, which can veto a wrong source.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -121,7 +120,7 @@ impl Engine {
         }
         match local.confirmed(epoch, self.now) {
             Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // No beacon node answers, and the settings require no answer. So the previous verdict on the source stays in force.
+            // No beacon node answered, which the settings allow. So the previous verdict on the source stays in force.
             None if local.has_no_opinion(epoch, self.now) => {}
             // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
             None => {

@@ -24,8 +24,7 @@ struct Link {
 impl Links {
     /// Creates a tracker that has heard no peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
-        // Peers send a query every half slot. An outage of one slot on top of that loses no signature, because peers send their latest
-        // signatures again. So only a silence of more than one and a half slots counts as a gap.
+        // A silence counts as a gap after 1.5 slots: half a slot between queries, plus one slot whose signatures peers resend.
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 

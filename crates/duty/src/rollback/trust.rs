@@ -51,7 +51,7 @@ pub(crate) struct Trust {
     /// When the check began: at the start of this process, or when the ledger was last distrusted.
     began: Time,
     /// Why the ledger is trusted, or `None` while it is not trusted.
-    reason: Option<TrustReason>,
+    trust_reason: Option<TrustReason>,
     /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
     /// again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
@@ -96,7 +96,7 @@ impl Trust {
         Trust {
             size,
             began,
-            reason,
+            trust_reason: reason,
             claims: BTreeMap::new(),
             recording_since: BTreeMap::new(),
             linked_since: BTreeMap::new(),
@@ -111,7 +111,7 @@ impl Trust {
     }
 
     fn is_trusted(&self) -> bool {
-        self.reason.is_some()
+        self.trust_reason.is_some()
     }
 
     /// Returns which attestations and blocks may be signed now.
@@ -254,7 +254,7 @@ impl Trust {
         self.ask_again();
         // As at a start, another process may have signed until now.
         self.note_other_process();
-        self.reason = None;
+        self.trust_reason = None;
         self.lost_bound = None;
         self.is_disputed = false;
         self.began = now;
@@ -262,14 +262,14 @@ impl Trust {
 
     /// Advances the rollback check. If the ledger becomes trusted now, returns the reason.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // `confirmed_at` remembers when the clock was first confirmed. That time is needed if the trust is revoked later. So `confirmed_at`
-        // is called even while the ledger is trusted.
+        // Call this before the early return: it records the first confirmation, which is needed if trust is revoked.
         let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
         if self.is_trusted() {
             return None;
         }
+        // `covered_since` is set once enough peers vouch that they have seen all signatures since some time.
         self.covered_since = earliest(self.covered_since, self.claims_complete_since(now, window));
-        let Some(lost_until) = self.latest_time_of_lost_signature(clock_confirmed_at, now, window) else {
+        let Some(lost_until) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
         };
@@ -278,19 +278,17 @@ impl Trust {
         if !is_wait_over {
             return None;
         }
-        // `covered_since` is set once enough peers vouch that they have seen all signatures since some time.
         let have_peers_vouched = self.covered_since.is_some();
         let reason = if have_peers_vouched {
             TrustReason::Peers(self.answered().collect())
         } else {
             TrustReason::Waited
         };
-        self.reason = Some(reason);
-        self.reason.clone()
+        self.trust_reason = Some(reason);
+        self.trust_reason.clone()
     }
 
-    /// Limits signing for two epochs after `lost_until`, and returns whether that wait is over. The ledger may have lost signatures that
-    /// were made up to `lost_until`.
+    /// Forbids signing at or below what the ledger may have lost by `lost_until`. Returns whether the wait of two epochs is over.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -307,11 +305,12 @@ impl Trust {
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
         // The chain still accepts attestations of the previous epoch. So even after the wait, the ledger needs a floor if a lost
         // attestation can be that recent.
-        let is_target_recent = highest_lost.last_target().0 + 1 >= window.spec().epoch_of(current_slot).0;
+        let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
+        let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // The floor depends on the clock, so it is not stored until the clock is confirmed. Without a `lost_bound`, nothing is signed.
+        // With an unconfirmed clock the floor could be wrong. Clear `lost_bound`, which blocks all signing.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -321,20 +320,18 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns a time after which no signature was lost, or `None` while no such time is known. A signature is *lost* if neither the ledger
-    /// nor a peer's claim has it.
-    fn latest_time_of_lost_signature(
+    /// Returns the time since which each of this node's signatures is in the ledger or reported by a peer, if known.
+    fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        // First limit: the claims include every signature since `covered_since`. This limit does not hold if a claim is disputed.
-        let limit_from_claims = if self.is_disputed { None } else { self.covered_since };
-        // Second limit: once the former process has ended, every signature comes from this process, and so is in the ledger. The time of
-        // that end comes from the local clock, so this limit needs a confirmed clock.
+        // The peers' claims include every signature since `covered_since`, unless a claim is disputed.
+        let reported_since = if self.is_disputed { None } else { self.covered_since };
+        // Since the former process ended, every signature is in the ledger. Knowing that time needs a confirmed clock.
         let former_process_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
-        earliest(limit_from_claims, former_process_end)
+        earliest(reported_since, former_process_end)
     }
 
     /// Raises the floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
@@ -353,9 +350,9 @@ impl Trust {
         if !have_all_responded && now < self.grace_until(window) {
             return None;
         }
-        // Either one honest peer has seen every signature, or all peers together have. Each is enough by itself, so the earlier time
-        // counts.
+        // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
+        // Use the time since which all peers have been recording, if that is earlier.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
@@ -385,24 +382,20 @@ impl Trust {
     /// This is the result of `assumed_process_end`, corrected for a clock that may have been slow at the start.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        // Two epochs after `assumed_end`, the duties of that time are over, and no correction is made.
+        // After two epochs, the former process's duties have expired, so no correction is needed.
         let are_former_duties_over = now >= after(assumed_end, 2 * window.epoch_ns());
         if are_former_duties_over {
             return Some(assumed_end);
         }
-        // A slow clock makes `assumed_end` too early. The time of the clock's confirmation is reliable, so the result is at most one slot
-        // before that time. If the clock was confirmed within a slot, `assumed_end` stands.
+        // A slow clock makes `assumed_end` too early, so raise it to at least one slot before `clock_confirmed_at`.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns when a former process of this node is assumed to have ended. Normally that is the start of the rollback check.
+    /// Returns when a former process of this node is assumed to have ended.
     ///
-    /// The former process may in fact still run. That makes this node faulty, which the cluster tolerates if f > 0. And if enough peers
-    /// have replied, they would report such a process.
-    ///
-    /// If neither holds, the former process is assumed to run for one more epoch. This process waits for that epoch and one more, and the
-    /// result is `None` meanwhile.
+    /// Assumes that it ended when the check began, if f > 0 (the cluster tolerates a wrong guess) or enough peers have replied (they would
+    /// report it). Otherwise returns `None` for two epochs, and then `began` + 1 epoch.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.covered_since.is_some();
@@ -432,8 +425,7 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // A former process of this node can have signed only before this moment. The first call has the first reliable time, so that time
-        // is stored even if no write is due.
+        // Remember the time of the first call, even if no write is due. No earlier process of this node signed after it.
         let others_signed_until = *self.others_signed_until.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
@@ -465,8 +457,8 @@ impl Trust {
     ///
     /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
     ///
-    /// The source always needs f + 1 peers. A false target costs one epoch, but a false source would block attestations until the chain
-    /// finalizes that epoch.
+    /// The source always needs f + 1 peers. A target that is too high costs one epoch of attestations. A source that is too high blocks
+    /// them until the chain finalizes the source epoch.
     fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -478,14 +470,13 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest epoch or slot that this node believes, given one claimed value per peer. Up to `limit`, the word of any single
-    /// peer is enough. Above `limit`, f + 1 peers must agree.
+    /// Returns the highest claim, capped at `limit`. A higher value counts only if f + 1 peers claim at least that much.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
-        let on_one_peers_word = highest.min(limit);
+        let capped = highest.min(limit);
         match self.reached_by_honest_peer(claimed) {
-            Some(confirmed) => Some(on_one_peers_word.max(confirmed)),
-            None => Some(on_one_peers_word),
+            Some(confirmed) => Some(capped.max(confirmed)),
+            None => Some(capped),
         }
     }
 
@@ -503,8 +494,8 @@ impl Trust {
 
     /// Finishes the write that [`Trust::take_floors`] has begun. Returns the signatures that peers have seen but the ledger lacked.
     ///
-    /// During the write, the ledger compares the new floors with its own records. `outcome` lists the validators whose records were lower,
-    /// or may have been. `outcome` is `None` if the write has failed, and the write is then retried.
+    /// `outcome` lists the validators whose ledger was (possibly) behind the new floors. `outcome` is `None` if the write has failed, and
+    /// the write is then retried.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -518,6 +509,7 @@ impl Trust {
         // If the required floors have risen during the write, they have to be written too.
         let needs_second_write = self.floor_write == FloorWrite::UnderWayAndDue;
         self.floor_write = if needs_second_write { FloorWrite::Due(now) } else { FloorWrite::Done };
+        // A peer disputes the ledger if it claims a higher source epoch that too few peers confirm.
         if possibly_behind.iter().any(|validator| self.has_unconfirmed_source(validator)) {
             self.note_dispute(now, window);
         }
@@ -527,17 +519,15 @@ impl Trust {
     /// Notes that a peer claims a higher source epoch than the ledger has, and that too few peers confirm the claim.
     ///
     /// If the claim is true, the ledger lacks an attestation of a former process. Such an attestation matters only for two epochs after the
-    /// rollback check began. Within that time, the ledger therefore loses its trust.
+    /// rollback check began. So a dispute in those two epochs makes the ledger untrusted.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
-            // The ledger is trusted only while there is a reason to trust it.
-            self.reason = None;
+            self.trust_reason = None;
         }
     }
 
-    /// Picks from `candidates` the validators for which the ledger certainly lacked signatures that a peer claims to have seen. Also
-    /// returns the peers that make these claims.
+    /// Keeps the candidates whose ledger is certainly behind a peer's claim. Also returns the peers that make these claims.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -581,7 +571,7 @@ fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
 fn highest_signable_by(until: Time, window: &Window) -> FormerSignatures {
     // The local clock may be behind the peers' clocks by the tolerance.
     let own_lag_ns = clocks::tolerance_ns(window);
-    // The signing process's clock may have been ahead. A twelfth of a slot, one second on mainnet, allows for that.
+    // The earlier process that signed may have had a fast clock. Allow a twelfth of a slot (1 s on mainnet).
     let signer_lead_ns = window.slot_ns() / 12;
     let latest_slot = window.slot_at(after(until, own_lag_ns + signer_lead_ns));
     FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))

@@ -14,9 +14,11 @@ use serde_json::value::RawValue;
 
 use crate::Error;
 
+const BOTH_INTERCHANGE_AND_RESPONSE: &str = "it is a history with another one inside: give each its own file";
+
 /// The two fields that tell a response of the keymanager API from a plain interchange file.
 #[derive(Deserialize)]
-struct Answer<'a> {
+struct KeymanagerResponse<'a> {
     /// Only a response of the keymanager API has this field.
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
@@ -27,20 +29,20 @@ struct Answer<'a> {
 /// Returns the JSON of the interchange file. `file` may be that JSON itself, a quoted copy, or a keymanager response that contains it.
 pub(super) fn unwrap(file: &[u8]) -> Result<Cow<'_, str>, Error> {
     let text = cluster::text::decode(file).map_err(|error| Error::Malformed(error.to_string()))?;
-    let file = match text {
+    let json = match text {
         Cow::Borrowed(text) => unquote(text)?,
         Cow::Owned(text) => Cow::Owned(unquote(&text)?.into_owned()),
     };
     // A parse error is ignored here. The caller reports it later, with a message that does not quote the file's contents.
-    let answer: Option<Answer> = serde_json::from_str(&file).ok();
-    match answer {
-        Some(Answer { slashing_protection: Some(_), metadata: Some(_) }) => Err(Error::Malformed(
-            "it is a history with another one inside: give each its own file".to_owned(),
-        )),
-        Some(Answer { slashing_protection: Some(inner), .. }) => {
+    let response: Option<KeymanagerResponse> = serde_json::from_str(&json).ok();
+    match response {
+        Some(KeymanagerResponse { slashing_protection: Some(_), metadata: Some(_) }) => {
+            Err(Error::Malformed(BOTH_INTERCHANGE_AND_RESPONSE.to_owned()))
+        }
+        Some(KeymanagerResponse { slashing_protection: Some(inner), .. }) => {
             Ok(Cow::Owned(unquote(inner.get())?.into_owned()))
         }
-        _ => Ok(file),
+        _ => Ok(json),
     }
 }
 

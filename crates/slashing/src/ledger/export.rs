@@ -5,7 +5,7 @@ use std::ops::Bound;
 use cluster::GroupKey;
 
 use crate::history::History;
-use crate::{AttestationEpochs, Interchange, Ledger, Record, Signable, Store, ValidatorHistory, Watermark};
+use crate::{AttestationEpochs, Interchange, Ledger, Record, Signable, Store, ValidatorHistory};
 
 impl<S: Store> Ledger<S> {
     /// Exports every validator's history. A client that imports the file permits nothing that this ledger would refuse, whether it keeps a
@@ -54,7 +54,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
 fn exported_blocks(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().block else { return vec![] };
     let at_floor = exported_record(history, Signable::Block { slot: floor });
-    let above = history.records().filter(|record| Watermark::of(record.what).block > Some(floor));
+    let above =
+        history.records().filter(|record| matches!(record.what, Signable::Block { slot } if slot > floor));
     std::iter::once(at_floor).chain(above.map(|record| strip_root_if_refused(history, record))).collect()
 }
 

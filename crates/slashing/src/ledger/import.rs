@@ -161,8 +161,7 @@ impl Merge {
             }
         }
         for own in to_forbid {
-            // The ledger repeats a message only if no other record conflicts with it. So adding a copy without a signing root forbids the
-            // repeat.
+            // A copy without a signing root conflicts with the original, so the ledger will not permit the original again.
             self.keep(Record { signing_root: None, ..own });
         }
     }
@@ -182,14 +181,13 @@ impl Merge {
     /// Adds imported records to the history. The newest `retained` records are kept in full. For the older records, only the floor is
     /// raised, so that the ledger refuses everything at or below them.
     ///
-    /// The records must be in ascending order. An empty history takes its first record as its floor, so that record has to be the lowest.
+    /// `ascending` must be sorted, because the first record added to an empty history becomes its floor.
     fn keep_newest(&mut self, ascending: &[Record], retained: usize) {
         let (old, recent) = ascending.split_at(ascending.len().saturating_sub(retained));
         for record in old {
             self.history.raise(Watermark::of(record.what));
         }
-        // The loop adds records to `self.history`. Only conflicts with the existing records matter here, so it compares with a copy from
-        // before the loop.
+        // Snapshot the history, so that imported records are not compared with each other.
         let earlier_history = self.history.clone();
         for record in recent {
             let is_new = !earlier_history.holds(record);

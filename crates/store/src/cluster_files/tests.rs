@@ -38,7 +38,7 @@ async fn a_lock_is_verified_once_and_again_when_its_file_changes() {
     let cluster = cluster();
     let mut json = cluster.lock.to_json();
     let config = config(place.path(), &cluster, &json);
-    let is_known = || Membership::load(&config).expect("it is right").marker.is_none();
+    let is_known = || Membership::load(&config).expect("it is right").marker_to_write.is_none();
     assert!(!is_known());
     assert!(!is_known(), "its registrations were not verified");
     let ending = CancellationToken::new();
@@ -57,7 +57,7 @@ async fn a_lock_is_verified_once_and_again_when_its_file_changes() {
     fs::write(config.data.lock(), forged.to_json()).expect("written");
     assert!(matches!(Membership::load(&config), Err(Error::Invalid { what: "cluster lock", .. })));
     let trusting = MembershipConfig { no_verify: true, ..config.clone() };
-    assert!(Membership::load(&trusting).expect("the operator vouches for it").marker.is_none());
+    assert!(Membership::load(&trusting).expect("the operator vouches for it").marker_to_write.is_none());
     assert!(Membership::load(&config).is_err(), "a skipped check leaves no marker");
 }
 
@@ -77,7 +77,10 @@ async fn a_wrong_registration_stops_the_node_and_is_never_sent() {
     let problem = RegistrationProblem::Signature;
     let expected = cluster::Error::Registration { validator: 2, problem }.to_string();
     assert!(refusal.contains(&expected), "{refusal}");
-    assert!(Membership::load(&config).expect("all else is right").marker.is_some(), "there is no marker");
+    assert!(
+        Membership::load(&config).expect("all else is right").marker_to_write.is_some(),
+        "there is no marker"
+    );
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// old node's file, and `in_effect` has the registrations that are in effect.
 ///
 /// After a change of fee recipient, blocks may still pay the former recipient for two epochs. Without this data, the successor would assume
-/// that the change has only just happened. So it would accept the lock's original recipients for two more epochs.
+/// that the fee recipient has only just changed. So it would accept the lock's original recipients for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

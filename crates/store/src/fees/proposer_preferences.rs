@@ -100,7 +100,7 @@ impl PreferenceStore {
     /// that the network has scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // A registration does not show whether the operators chose its gas limit. Any value other than a default counts as their choice.
+        // Assume that the operators chose the limit, unless it equals our default or the default with which the lock was created.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }

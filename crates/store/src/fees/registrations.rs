@@ -128,9 +128,7 @@ impl Membership {
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn verify_registrations(&self) -> Result<(), Error> {
-        // `self.marker` is `Some` only while the lock still has to be verified. It describes the file to write after the verification.
-        let needs_verification = self.marker.is_some();
-        if !needs_verification {
+        if self.marker_to_write.is_none() {
             return Ok(());
         }
         check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
@@ -139,8 +137,7 @@ impl Membership {
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
     /// registration cancels `shutdown`, which shuts the node down.
     pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
-        // `self.marker` is `Some` only while the lock still has to be verified. It describes the file to write after the verification.
-        if let Some(marker_to_write) = self.marker.clone() {
+        if let Some(marker_to_write) = self.marker_to_write.clone() {
             return Registrations::verify(
                 Arc::clone(&self.lock),
                 &self.lock_file,

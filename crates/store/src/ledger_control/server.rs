@@ -124,8 +124,8 @@ async fn serve_one(
     }
 }
 
-/// Executes and logs a ceremony's command. While this node takes part in a ceremony, other processes may only check for an expiry of the
-/// key shares. Their other commands are refused.
+/// Executes and logs a ceremony's command. While this node is in a ceremony, other processes may only ask whether the key shares have a
+/// last epoch.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,

@@ -30,15 +30,13 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     if has_unfinished_check {
         return Ok(true);
     }
-    // The first start is the one that creates the ledger from a declared signing history.
-    let has_ledger = exists(data.ledger())?;
+    let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
     // Another client may still use keys that were split, or that have attested in the past.
     //
-    // Attestations in the epoch `now` or later trigger no check. They may come from this cluster's own old key shares, and the check would
-    // mistake these shares for another client.
+    // A history that reaches the current epoch does not count: our old shares may still be attesting, and would look like a doppelganger.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
-    let needs_check = !has_ledger && may_sign_elsewhere;
+    let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
         write_doppelganger_marker(data)?;
     }
@@ -55,10 +53,10 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 }
 
 /// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
-/// this before importing a history whose latest attestation has the target `last_target`.
+/// this before importing a history. `last_target` is its highest target epoch.
 ///
 /// Phalanx normally learns from its file `keys-split` that the keys were in use elsewhere. But another program may have split the keys
-/// without writing that file. The imported attestations are then the only sign.
+/// without writing that file. Then only the imported attestations show that the keys were in use.
 ///
 /// No check is requested if a node has already run here. Nor is one requested if the cluster has just made new key shares. The old shares
 /// sign until the handover, and the check would mistake them for another client.
@@ -83,10 +81,9 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the cluster may just have made new key shares, so that its old shares still sign.
+/// Whether the previous key shares may still be signing: a history file awaiting import has an attestation in epoch `now` or later.
 ///
-/// The sign of this is a history file that waits for its import, and has an attestation in the epoch `now` or later. If `now` is unknown,
-/// any attestation counts.
+/// If `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -121,8 +118,8 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
 /// Whether the history has attestations, and all of them are from before the epoch `now`. If so, the keys were in use elsewhere, and need a
 /// doppelganger check.
 ///
-/// Later attestations must not trigger the check. They may come from this cluster's own old key shares, which sign until new shares take
-/// over. The check would mistake the old shares for another client.
+/// Skip the check if any attestation is from `now` or later: this cluster's old shares may still be signing, and would look like a
+/// doppelganger.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -136,11 +133,8 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns the path of a file that only Phalanx writes, if the directory has one. That may be the ledger, another file of a node, or a
-/// signing history that waits for its import.
-///
-/// A directory in which only Charon has run may start with an empty ledger. A directory with such a file must not, because Phalanx's ledger
-/// may have been lost. An empty ledger would forget any expiry of the key shares.
+/// Returns a file which shows that Phalanx has used this directory, such as the ledger or a history to import. If there is one, a missing
+/// ledger may have been lost and must not be replaced by an empty one.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -177,8 +171,7 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // Without the marker, an empty history means that the validators have never signed. The marker is written first, so that a crash
-    // between the two writes cannot leave the history alone.
+    // Write the marker first: an empty history without it would claim that the validators have never signed.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }

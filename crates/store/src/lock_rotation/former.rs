@@ -84,7 +84,7 @@ pub(super) fn archive_keystores(
     from: &Path,
     shares: &BTreeSet<PublicKeyBytes>,
     archive: &Path,
-    last: Option<Epoch>,
+    last_epoch: Option<Epoch>,
 ) -> Result<(), Error> {
     let mut keystores = keystores_of(from, shares)?;
     // Keystores in subdirectories are left alone. They belong to a validator client's layout, in which names repeat and passwords are
@@ -94,11 +94,11 @@ pub(super) fn archive_keystores(
     if keystores.is_empty() || from.canonicalize().ok() == to.canonicalize().ok() {
         return Ok(());
     }
-    if let Some(last) = last {
-        replace_file(&archive.join(names::LAST_EPOCH), format!("{last}\n").as_bytes(), 0o644)?;
+    if let Some(last_epoch) = last_epoch {
+        replace_file(&archive.join(names::LAST_EPOCH), format!("{last_epoch}\n").as_bytes(), 0o644)?;
     }
     make_directory(&to)?;
-    // Each password file moves before its keystore, because a repeated call finds the password only through the keystore.
+    // Move the password first: a retry looks only for keystores, so it would miss a password left behind.
     let files: Vec<PathBuf> =
         keystores.into_iter().flat_map(|keystore| [keystore.with_extension("txt"), keystore]).collect();
     for file in &files {

@@ -96,7 +96,6 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
-            // A lock's "end" is its replacement by another lock.
             Operation::StoreEnds { reports: add_own_report } => self.store_replacement_proofs(add_own_report),
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
@@ -110,9 +109,9 @@ impl Switching<'_> {
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
             Operation::NoteBegin(last_old_epoch) => recovery::note_begin(data, &self.next, last_old_epoch),
-            // The file `FirstEpoch` marks the new shares as unused. It also records the epoch after which they take over.
             Operation::NoteUnused(last_old_epoch) => {
-                FirstEpoch::of(data).write(self.next.lock_hash, last_old_epoch)
+                let unused_shares_marker = FirstEpoch::of(data);
+                unused_shares_marker.write(self.next.lock_hash, last_old_epoch)
             }
             Operation::DeclareHistory => {
                 let history =
@@ -145,12 +144,12 @@ impl Switching<'_> {
 
     /// Deletes the pending exits that must not survive the switch.
     ///
-    /// The node has made a copy of each pending exit, signed with its new key shares. A copy is deleted if the operator has cancelled the
-    /// original since. `are_carried` is false if the new lock lowers the threshold, and all copies are then deleted.
-    fn delete_unwanted_exits(&self, are_carried: bool) -> Result<(), Error> {
+    /// The node has made a copy of each pending exit, signed with its new key shares. A copy is deleted if the original was cancelled in
+    /// the meantime. If `keep_exits` is false (the new lock lowers the threshold), all copies are deleted.
+    fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
-            let is_wanted = are_carried && originals.has(key, copy.epoch);
+            let is_wanted = keep_exits && originals.has(key, copy.epoch);
             !is_wanted
         })?;
         // This directory later takes the place of the old directory of exits. So it must exist even if it is empty.

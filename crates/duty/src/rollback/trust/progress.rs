@@ -15,8 +15,8 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // This estimate follows `assumed_process_end`. A former process may still run, which a cluster with f = 0 cannot tolerate. Such a
-        // cluster assumes that the former process ends after one epoch, and lets this process sign after two.
+        // As in `assumed_process_end`: with f = 0, assume that the former process runs for one more epoch, and start signing one epoch
+        // after that. Otherwise there is no wait.
         let tolerates_no_fault = self.size.faults == 0;
         let former_process_end = if tolerates_no_fault { after(self.began, epoch_ns) } else { self.began };
         let signing_from = if tolerates_no_fault { after(former_process_end, epoch_ns) } else { self.began };
