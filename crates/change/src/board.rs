@@ -207,14 +207,13 @@ impl Board {
     /// Whether this node's operator is committed to the suggestion `entry`, so that a conflicting `proposed` change has to wait.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
-        let has_begun_its_ceremony = self.ceremony == Some(entry.id);
-        if has_begun_its_ceremony {
+        let is_our_current_ceremony = self.ceremony == Some(entry.id);
+        if is_our_current_ceremony {
             // A node takes part in only one ceremony at a time.
             if proposed.changes_lock() {
                 return true;
             }
-            // `proposed` needs no ceremony, like a change of fees. It waits only for a ceremony that is running or has succeeded. A failed
-            // ceremony can remain in `self.ceremony` for a long time, and operators must be able to change their fees meanwhile.
+            // Other changes, such as fees, wait for this ceremony unless it has failed.
             let is_ceremony_running = state == State::Agreed;
             let has_ceremony_succeeded = state == State::Done;
             return is_ceremony_running || has_ceremony_succeeded;

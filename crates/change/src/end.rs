@@ -275,8 +275,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the shares of an earlier lock. These may also be the present shares, because adding validators changes
-    /// the lock but not the shares.
+    /// Whether `announced` matches the shares of an earlier lock. An earlier lock can have the same shares as the present lock, because
+    /// adding validators keeps the shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -286,8 +286,8 @@ impl Ends {
 
     /// Signs this node's report that a ceremony has made a successor to the lock that the node runs. Returns whether the report is new.
     ///
-    /// If the ceremony replaced the key shares, also signs a report for each older lock with those shares: a peer that still runs such a
-    /// lock can verify no other report.
+    /// If the ceremony replaced the key shares, also signs a report for each older lock with those shares. A peer that still runs an older
+    /// lock can verify only reports about that lock.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
@@ -352,8 +352,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A faulty operator may have given this node a different report than it gave the others, and so spoilt a proof. Therefore the
-            // offered reports replace the held reports if they give a stronger proof.
+            // A faulty operator may have sent us a conflicting report, which keeps our reports from forming a proof. So the offered reports
+            // replace ours if they give a stronger proof.
             // Proof strength: no proof < added validators < new key shares.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
@@ -456,8 +456,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about each lock whose key shares are not known to be replaced. It also asks about the lock that it runs, while it
-    /// cannot tell whether a proven change has removed this operator.
+    /// The node asks about each lock whose key shares are not known to be replaced. If a proven change may have removed this operator, the
+    /// node also asks about its present lock.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -478,9 +478,8 @@ impl Ends {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // The change's suggestion names the removed operators, so a node that has the suggestion can tell. Peers send the suggestion along
-        // with the proof if somebody was removed. But a faulty peer or release 0.4.0 may leave it out, so a missing suggestion does not
-        // mean that nobody was removed.
+        // Only the change's suggestion (kept in `removals`) says who was removed. If it is missing, assume the worst: a faulty peer or
+        // release 0.4.0 may have withheld it.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }

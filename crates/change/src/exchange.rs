@@ -97,8 +97,8 @@ impl Question {
 
     /// Returns the suggestions that the asking node can accept, in the order in which their statements go into an answer.
     ///
-    /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. This keeps a
-    /// faulty author from filling the size-limited answer.
+    /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. An answer has a
+    /// size limit. In this order, a faulty author's new, unapproved suggestions come last, so they are the ones cut off.
     fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
         let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();

@@ -94,7 +94,7 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Group the holders whose sentences differ only in the validator count.
+        // Holders with the same wording (all former operators) form one group. The key is their sentence with a dummy count of 0.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -131,7 +131,7 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author counts as a holder once it has our signatures, or enough others to complete the exits with its own.
+        // The author is a holder if we have sent it our signatures, or if the other signers plus the author reach the threshold.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;

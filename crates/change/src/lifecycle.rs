@@ -165,8 +165,8 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Send `PassBrake` even if the engine found the slashing itself, so that a replay of inputs recorded after the slashing also has
-        // the brake on.
+        // Send `PassBrake` even if the engine already knows. A recording of the engine's inputs may start after the slashing, and its
+        // replay needs this input to halt.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -248,8 +248,8 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// A restored node normally starts signing once its peers attest with the same shares. But a ceremony after the backup may have set an
-    /// expiry for these shares, which the restored ledger lacks. So doubt peers whose ledger may have an expiry.
+    /// A restored node signs once its peers attest with the same shares. But the shares may have been given an expiry after the backup. So
+    /// doubt peers that have, or may have, stored an expiry. If our own ledger has the expiry, no peer is doubted.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -274,7 +274,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // A ceremony has made these peers' ledgers promise to sign nothing after a last epoch. That ceremony may have replaced the shares.
+        // These peers' shares have an expiry epoch, so a ceremony may have replaced ours.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -331,7 +331,7 @@ impl Lifecycle {
 
     /// Emits the action that makes a *parcel*, an encrypted copy of this lock's key shares, unless the existing parcel is up to date.
     ///
-    /// Each backup has a key pair, and the parcel is encrypted to their public keys. Adding or discarding a backup can make it outdated.
+    /// The parcel is encrypted to the backups' public keys, so adding or discarding a backup can make the parcel outdated.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
@@ -448,16 +448,16 @@ impl Lifecycle {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
         let lock_found_epoch = *self.next_lock_found_in.get_or_insert(epoch);
+        let is_already_scheduled = self.turn.is_some();
         // Peers may still need this node to finish the ceremony. Schedule the restart once the ceremony is over or the wait has timed out.
         let may_schedule = facts.disk.is_ceremony_over
             || switch::has_waited_for_ceremony(lock_found_epoch, epoch)
-            || self.turn.is_some();
+            || is_already_scheduled;
         if !may_schedule {
             return false;
         }
         let mut turn = self.turn.unwrap_or(Turn { slot: next_own_slot, postponements: 0, has_asked: false });
-        let is_due =
-            if next.is_verified { self.poll_turn(&mut turn, next_own_slot, facts, step) } else { false };
+        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, facts, step);
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
@@ -549,7 +549,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the key shares that a peer announces, if they differ from this node's shares.
 ///
-/// A peer's second node (after `phalanx edit`) counts only if we missed the change.
+/// After `phalanx edit`, a peer may run a second node with the new shares (`second_shares`). Return those only if this node took no part in
+/// that edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

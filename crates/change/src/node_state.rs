@@ -109,7 +109,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the start time to assume for a node that may skip the rollback check, or `None` if the shares' first slot is over.
+    /// A node with unused shares may skip the rollback check until their first slot ends. Returns the time from which its ledger is
+    /// trusted, or `None` after that slot.
     ///
     /// An `UnusedShares` exists only for shares that no process has used. So the node cannot have forgotten a signature or a consensus
     /// message.

@@ -47,11 +47,11 @@ impl Generation {
         }
     }
 
-    /// Whether a node with the `present` lock may switch to this lock. `present_expiry` is `Some` if the operators' reports prove that the
-    /// present key shares expire after that epoch.
+    /// Whether a node may switch from `present` to `self`. `present_expiry` is the last epoch of the present key shares, if the operators'
+    /// reports prove one.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // This lock keeps the present key shares, so it is useful only if it adds validators and these shares do not expire.
+            // `self` keeps the present key shares, so it is useful only if it adds validators and these shares do not expire.
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
@@ -126,8 +126,8 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// Exception: if only backups of `lock` remain and a parcel exists, returns their keys. The new parcel then overwrites the old one,
-    /// which a discarded backup could open.
+    /// Exception: an existing parcel must be overwritten, because a discarded backup could still decrypt it. If no other recipient is left,
+    /// the new parcel is encrypted to the backups of `lock`.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;

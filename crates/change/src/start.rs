@@ -106,7 +106,7 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Decides whether the node runs the rollback check (unless `trusts_ledger`) and the doppelganger check (`watch`) at startup.
+    /// Selects the startup checks. In the result, `trusts_ledger` skips the rollback check, and `watch` controls the doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =

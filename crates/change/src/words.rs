@@ -13,7 +13,6 @@ impl Content {
         match self {
             Content::Fees { .. } => format!("change the fee recipient or gas limit of {validators}"),
             Content::Exit { .. } => format!("exit {validators}"),
-            // The suggestion's author receives the signed exits as files. In the text, "its" refers to the suggestion.
             Content::ExitFiles { .. } => format!("give its author exit files of {validators}"),
             Content::Builders(list) if list.builders.is_empty() => "ask no builder for bids".to_owned(),
             Content::Builders(list) => format!("ask {} for bids", count(list.builders.len(), "builder")),

@@ -166,7 +166,7 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores from when on a peer has seen all signatures of this node. That is the later of two times in the peer's reply:
+    /// Stores two times from the peer's reply. The peer has seen everything this node signed after the later one.
     ///
     /// - `peer_recording_since`: when the peer began to record signatures.
     /// - `linked_since`: when this node's messages began to reach the peer without a gap.
@@ -240,7 +240,7 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // Since when the peer's messages have arrived without a gap, or `now` if the peer has been silent.
+        // The time of the peer's first message after its last gap, or `now` if the peer is silent.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let second_process = self.duplicates.other_of(to, &query.instance, now);
         WatermarkReply {
@@ -255,8 +255,8 @@ impl RollbackCheck {
 
     /// Returns the periodic query for a peer.
     ///
-    /// `echo` repeats the timestamp of the peer's last reply, which lets the peer notice if this node runs twice. `asks` requests the
-    /// highest signatures that the peer has seen from this node, unless the peer has already reported them.
+    /// `echo` is the timestamp of the peer's last reply. If two copies of this node echo recent replies, the peer knows that both are
+    /// running. `asks` requests the highest signatures that the peer has seen from this node, unless the peer has already reported them.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,

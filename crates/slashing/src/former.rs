@@ -46,21 +46,22 @@ impl FormerSignatures {
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
-                // A higher target rules out a double vote. `first_source` is the highest source that an old attestation can have, so a
-                // source at or above it rules out a surround vote.
-                target > self.last_target() && source >= self.first_source()
+                // A higher target rules out a double vote. A source at or above every old source rules out a surround vote.
+                let highest_old_source = self.first_source();
+                target > self.last_target() && source >= highest_old_source
             }
             Signable::Block { slot } => slot > self.last_slot(),
         }
     }
 
-    /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses to sign at or below its floor.
+    /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses a target or slot at or below
+    /// the floor.
     ///
     /// The floor includes [`last_target`](Self::last_target) once that epoch is over, and [`last_slot`](Self::last_slot) once that slot is
     /// over. So the floor never refuses a duty that is still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
-        // The source floor stays at 0. A higher source floor would refuse all attestations while the chain does not finalize.
+        // Leave the source unrestricted: when justification stalls, valid votes have an old source.
         let vote = AttestationEpochs { source: Epoch(0), target: self.last_target() };
         let mut floor = Watermark { vote: None, block: None };
         if is_epoch_over {

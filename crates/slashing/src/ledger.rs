@@ -282,9 +282,9 @@ impl<S: Store> Ledger<S> {
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: the ledger's target is more than one epoch after its source. An earlier call may have raised only the target
-    ///   (one peer suffices) and not the source (needs f + 1). Nothing is written. The caller should check whether any peer reports a
-    ///   higher source.
+    /// - *Possibly behind*: the stored source may be too low. One peer's report raises the target, but raising the source takes f + 1
+    ///   reports. A gap of more than one epoch between the two may mean that only the target was raised. Nothing is written. The caller
+    ///   should check whether any peer reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -317,7 +317,8 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which peers saw (`seen`) another process of this node sign something that the ledger lacks.
+    /// Returns the validators whose `seen` watermark is above the records that the ledger had at startup or has reconciled since. Another
+    /// process of this node must have signed for them.
     ///
     /// Only the highest epochs and slots are compared, so a newer record of this process would hide a missing signature. Unlike
     /// [`behind`](Ledger::behind), this function therefore leaves out this process's records.

@@ -48,7 +48,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // No backup has the shares, but they may be in a remote signer. So accept any backup of the present lock.
+    // With a remote signer, backups never contain shares. So it is enough that the last backup was made with the present lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -62,10 +62,8 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
     // A restore writes the hash of the backup's lock into `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched locks
     // since.
-    let is_backup_of_this_lock = file_lists_lock(data, names::LAST_BACKUP, lock_hash);
-    // An unreadable file (`None`) shows nothing.
-    let is_backup_of_other_lock = is_backup_of_this_lock == Some(false);
-    data.node_state().is_restored() && is_backup_of_other_lock
+    let Some(is_same_lock) = file_lists_lock(data, names::LAST_BACKUP, lock_hash) else { return false };
+    data.node_state().is_restored() && !is_same_lock
 }
 
 /// Whether the file with this name lists the lock's hash. Returns `None` if the file cannot be read.

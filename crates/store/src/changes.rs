@@ -242,8 +242,7 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // The board may still accept other suggestions later, for example once a slow local clock has reached their date. But
-            // suggestions have a maximum lifetime, so files older than that can go.
+            // Keep any other file until it exceeds the maximum age: the board may still accept it, for example if our clock is slow.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -320,9 +319,8 @@ pub fn is_consent(name: &str) -> bool {
 
 /// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
 ///
-/// A signed approval does not prove this, because an intruder in the sandboxed node could write one. Only a consent file counts, which the
-/// sandboxed node cannot write. That file's name has the hash of the approved suggestion, so the intruder cannot substitute another
-/// suggestion.
+/// Only consent files count. A compromised node could forge a signed approval, but its sandbox cannot write a consent file. Each file is
+/// named after the hash of the one suggestion it approves.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
@@ -343,8 +341,8 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds the suggestion that the operator has approved, and that suggestion needs a ceremony and has not expired.
-/// `approved_id` comes from the name of the operator's consent file.
+/// Whether the file holds an approved, unexpired suggestion that needs a ceremony. `approved_id` comes from the name of the operator's
+/// consent file.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };

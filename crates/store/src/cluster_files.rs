@@ -69,8 +69,9 @@ impl Membership {
         let (lock, json) = read_lock(config.data.lock())?;
         // If the key cannot be loaded, that error is returned only further down. So errors in the lock are reported first.
         let key_result = load_key(&config.private_key_file);
-        // The marker file records that this lock was verified, and whether that included the wallets' signatures.
+        // Check the wallets' signatures, unless the caller has already done so.
         let checks_wallets = !config.wallets_verified;
+        // The marker file records that this lock was verified, and whether that included the wallets' signatures.
         let mut marker = None;
         if let Ok(node_key) = &key_result
             && !config.no_verify
@@ -132,7 +133,7 @@ pub(crate) fn verify_ahead(
     let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), checks_wallets);
     if !marker.exists() {
         let mut checks = Vec::from(Check::ALL);
-        if config.wallets_verified {
+        if !checks_wallets {
             checks.retain(|check| *check != Check::WalletSignatures);
         }
         // With `--no-verify`, the lock's keys are still decoded, but nothing else is checked and no marker is written.
@@ -147,6 +148,7 @@ pub(crate) fn verify_ahead(
         }
     }
     require_safe_threshold(next, path)?;
+    // The next lock must list this node. The config only supplies the paths for the error.
     let config_of_next_lock =
         MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
     own_share(next, &key, &config_of_next_lock).map(drop)

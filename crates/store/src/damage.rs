@@ -20,17 +20,16 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
     if let Err(error) = fees::read(fee_overrides) {
         messages.push(format!("changed fee recipients do not count: {error}"));
     }
-    for Row { name, shape, loss: consequence, .. } in names::TABLE {
-        // `names::TABLE` lists all files of a node. Its field `loss` describes what happens without the file, and is empty if damage need
-        // not be reported.
-        if consequence.is_empty() {
+    for Row { name, shape, loss, .. } in names::TABLE {
+        // `loss` is empty for files whose damage need not be reported.
+        if loss.is_empty() {
             continue;
         }
         for path in files_at(data.path(name)) {
             // A file that no longer exists is not reported, because a running node may have just deleted it.
             if !is_intact(&path, *shape) && path.exists() {
                 messages.push(format!(
-                    "{} is damaged or cannot be read, so {consequence}. Put a copy back, or delete it",
+                    "{} is damaged or cannot be read, so {loss}. Put a copy back, or delete it",
                     path.display()
                 ));
             }

@@ -64,15 +64,12 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the file with the proofs that locks were replaced. The caller puts it into the new data directory after a change of the cluster.
-/// `replaced` is the cluster's old lock. `earlier` is the operator's old data directory, if there is one.
-///
-/// The file always lists the old lock, so that the new node recognises a peer that still runs that lock. The file also has any proofs from
-/// `earlier`, which the new node can pass on.
-pub fn of_successor(replaced: &Lock, key: &NodeKey, earlier: Option<&DataDirectory>) -> Artefact {
+/// Builds the `ENDS` file for the new data directory. It lists `old_lock`, so that the node recognises peers that still run it, and copies
+/// any replacement proofs from `old_directory`.
+pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // A read error is ignored, because it must not keep the new key shares from being stored.
-    let known = earlier.and_then(|data| read(data, replaced, key).ok());
-    let ends = known.unwrap_or_else(|| Ends::open(LockSummary::of(replaced), key.clone(), &[]));
+    let known = old_directory.and_then(|data| read(data, old_lock, key).ok());
+    let ends = known.unwrap_or_else(|| Ends::open(LockSummary::of(old_lock), key.clone(), &[]));
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
 }
 

@@ -100,8 +100,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead. Of the rest and the new ones, keeps per validator the
-/// newest in effect and the newest not yet in effect.
+/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead. Then keeps at most two registrations per validator, stored
+/// or new: the newest dated up to now, and the newest dated in the future.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -174,7 +174,7 @@ pub struct LastPaid {
 /// Reads the fee recipients that the node used most recently, and the time at which the node stored them. A validator is listed only if its
 /// recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
-    // The `former` file stores the current recipients too.
+    // Despite its name, the `former` file also holds the current recipients.
     let path = former::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted: written_at }

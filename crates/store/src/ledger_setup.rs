@@ -101,7 +101,10 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>)
         None => expected_owner.validators.clone(),
     };
     // Each validator that the ledger lacks needs a declared history.
-    require_declared(path, &unknown, declaration::read_all(data, &expected_owner)?)?;
+    let declarations = declaration::read_all(data, &expected_owner)?;
+    if let Some(key) = first_without_history(&unknown, &declarations) {
+        return Err(missing_history_error(path, key, declarations));
+    }
     // The path is tested again, because a node's first start may have created the ledger meanwhile.
     if exists(path)? {
         // With an owner, `examine` also checks that the ledger belongs to this cluster and network.
@@ -197,11 +200,11 @@ fn write_declaration(
     ledger_exists: bool,
 ) -> Result<Vec<GroupKey>, Error> {
     if ledger_exists {
-        // Leave out validators that the ledger has: their history in this file would go stale, and be imported if the ledger were lost.
+        // Declare only the validators that the ledger lacks. If the ledger were lost, a stale history of the others would be imported.
         let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
-    // The new declaration overwrites the file from earlier imports. That file may list further validators, so its content is merged in.
+    // The write replaces the existing declaration file, so merge in that file's content.
     let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(data.ledger(), error))?;
     let listed_keys = merged.keys();
@@ -233,7 +236,8 @@ fn import_for_all_validators(
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // First import the file that the caller wrote for the new validators. Then import `history` for the existing ones.
+    // The caller has written a declaration of the validators that the ledger lacks. Import it first, then `history` for the other
+    // validators.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -258,7 +262,8 @@ fn import_for_known_validators(
 /// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
 /// merged.
 ///
-/// An empty history means that the validators missing from the ledger have never signed. If any file has one, only that file is returned.
+/// A file with an empty history declares that the validators missing from the ledger have never signed. Such a file is returned alone,
+/// without merging.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -344,8 +349,8 @@ pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
     cluster_files::read("signing history", path, "Name an EIP-3076 file", MAX_HISTORY_BYTES)
 }
 
-/// Opens or creates the ledger, and imports the signing history files that wait for it (the *declarations*). Also returns the conflicts
-/// that the imports have found.
+/// Opens or creates the ledger, and imports the pending signing history files (the *declarations*). Also returns the conflicts that the
+/// imports have found.
 ///
 /// Each file is then renamed, which marks it as imported. A file that cannot be renamed is imported again at every start.
 fn open_and_import_declared(
@@ -358,9 +363,10 @@ fn open_and_import_declared(
     if !ledger_exists && declarations.is_empty() {
         return Err(missing(data));
     }
-    let unknown = unknown_validators(path, owner)?;
-    // `require_declared` fails if a new validator has no history. Otherwise it returns `declarations` unchanged.
-    let declarations = require_declared(path, &unknown, declarations)?;
+    let new_validators = unknown_validators(path, owner)?;
+    if let Some(key) = first_without_history(&new_validators, &declarations) {
+        return Err(missing_history_error(path, key, declarations));
+    }
     let mut ledger = if ledger_exists { open(path, owner)? } else { create(path, owner)? };
     let mut all = Imported::default();
     for declaration in &declarations {
@@ -398,26 +404,18 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Checks that the operator's signing history files (`declared`) list every validator that the ledger does not know yet (`unknown`). An
-/// exported history can lack validators by mistake. On success, returns `declared` unchanged.
+/// Returns the first of `validators` that none of the operator's signing history files (`declared`) lists. An exported history can lack
+/// validators by mistake.
 ///
 /// Ignores files that cannot be renamed after import: if the ledger were lost, their outdated history would be imported again.
-fn require_declared(
-    path: &Path,
-    unknown: &[GroupKey],
-    declared: Vec<Declaration>,
-) -> Result<Vec<Declaration>, Error> {
+fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
-    for declaration in &declared {
+    for declaration in declared {
         if declaration.can_be_marked_imported() {
             declared_keys.extend(declaration.history.keys());
         }
     }
-    let first_unlisted = unknown.iter().find(|key| !declared_keys.contains(&key.0));
-    match first_unlisted {
-        None => Ok(declared),
-        Some(key) => Err(missing_history_error(path, *key, declared)),
-    }
+    validators.iter().find(|key| !declared_keys.contains(&key.0)).copied()
 }
 
 /// Returns the error for a validator that has no usable history.

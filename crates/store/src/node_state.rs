@@ -15,9 +15,9 @@ impl DataDirectory {
         let has = |name| self.path(name).exists();
         let lock_rotation = LockRotation::of(self);
         NodeState::of(Markers {
-            // The hash of the lock whose cluster the operator has left, if any.
+            // If the operator has left the cluster, the hash of its last lock.
             left: left_lock(self),
-            // Set while no process has used the node's new key shares.
+            // The first epoch of the new key shares, or `None` once a process has used them.
             unused: FirstEpoch::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),

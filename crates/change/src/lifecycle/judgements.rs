@@ -55,9 +55,9 @@ impl Comparison {
         // A switch is pending if either node is about to switch to the other's lock. A peer whose release does not report its next lock
         // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
-        let allowed_slots = if self.lock == PeerLock::Other && is_switch_pending {
-            // `Other`: the lock differs but, as far as we know, the shares do not. So the change probably only added validators. The nodes
-            // take turns to restart with such a lock, which takes several epochs.
+        let probably_only_adds_validators = self.lock == PeerLock::Other;
+        let allowed_slots = if probably_only_adds_validators && is_switch_pending {
+            // After validators are added, the nodes restart in turns, which takes several epochs.
             crate::switch::max_switch_epochs(nodes).saturating_mul(slots_per_epoch)
         } else {
             RESTART_SLOTS
@@ -93,8 +93,7 @@ impl RestoredShares {
     /// Without the operator's confirmation, all peers must confirm the shares by running this node's lock. A threshold is not enough,
     /// because outdated nodes that are cut off from the rest would confirm each other's shares.
     ///
-    /// Peers in `peers_with_last_epoch` do not count as confirming: a ceremony has set an expiry for these shares there, so newer shares
-    /// may exist.
+    /// `peers_with_last_epoch` have set an expiry for their shares in a ceremony. Newer shares may exist, so these peers do not confirm.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,

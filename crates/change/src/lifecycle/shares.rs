@@ -97,8 +97,8 @@ impl SharesState {
             }
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
-        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. Either this node's ceremony has
-        // made that promise, or it comes from `phalanx edit` or from a restored ledger.
+        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. The promise comes from this
+        // node's running ceremony, or else from `phalanx edit` or a restored ledger.
         if let Some(last) = facts.promised {
             return if is_in_ceremony {
                 SharesState::Promised(last)

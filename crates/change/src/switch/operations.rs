@@ -75,15 +75,15 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // A lock that only adds validators keeps the present key shares. Discard such a lock if the shares were replaced meanwhile: their
-        // expired ledger opens only with the present lock.
+        // A lock that only adds validators keeps the present key shares. Discard such a lock if the shares were replaced meanwhile, because
+        // the ledger would refuse to open with it.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // First attempt only: after `ReplaceSignatures`, `SelectExits` would delete every re-signed exit.
+            // Skip these when resuming after a crash: the exits may be re-signed already, and `SelectExits` would delete them.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);

@@ -109,8 +109,8 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// A quorum can decide without this node, so this node may never have checked the decided source. The check applies only if threshold >
-    /// quorum. A signature then needs nodes outside the deciding quorum, which can veto a wrong source.
+    /// A quorum can decide without this node, so this node may never have checked the decided source. If threshold <= quorum, the deciders
+    /// can sign without this node, so the check is skipped.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -120,7 +120,7 @@ impl Engine {
         }
         match local.confirmed(epoch, self.now) {
             Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // No beacon node answered, which the settings allow. So the previous verdict on the source stays in force.
+            // No beacon node answered, and the settings allow signing without an answer. Keep the previous verdict.
             None if local.has_no_opinion(epoch, self.now) => {}
             // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
             None => {

@@ -24,7 +24,7 @@ struct Link {
 impl Links {
     /// Creates a tracker that has heard no peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
-        // A silence counts as a gap after 1.5 slots: half a slot between queries, plus one slot whose signatures peers resend.
+        // Peers query every half slot, and resend the last slot's signatures after a break. So a silence of up to 1.5 slots loses nothing.
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 

@@ -68,7 +68,7 @@ pub(crate) struct Trust {
     ///
     /// The value is `None` until the peers' clocks agree with the local clock. A slow clock would set the limit too low, so that a single
     /// peer's true report could not raise the floor far enough.
-    others_signed_until: Option<Time>,
+    earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
     /// Whether some peer reports a higher source epoch than both the ledger and f + 1 peers do. The report may be a lie, so the node does
@@ -101,7 +101,7 @@ impl Trust {
             recording_since: BTreeMap::new(),
             linked_since: BTreeMap::new(),
             covered_since: None,
-            others_signed_until: None,
+            earlier_processes_ended_by: None,
             unsupported: BTreeSet::new(),
             is_disputed: false,
             lost_bound: None,
@@ -183,7 +183,7 @@ impl Trust {
     /// Notes that another process of this node may have signed until now.
     pub(crate) fn note_other_process(&mut self) {
         // Clearing the field makes the next `take_floors` set it to the current time.
-        self.others_signed_until = None;
+        self.earlier_processes_ended_by = None;
     }
 
     /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
@@ -267,14 +267,14 @@ impl Trust {
         if self.is_trusted() {
             return None;
         }
-        // `covered_since` is set once enough peers vouch that they have seen all signatures since some time.
         self.covered_since = earliest(self.covered_since, self.claims_complete_since(now, window));
-        let Some(lost_until) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
+        // Signatures made before `known_since` may be lost.
+        let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
         };
         let is_wait_over =
-            self.wait_out_lost_signatures(lost_until, clock_confirmed_at.is_some(), now, window);
+            self.wait_out_lost_signatures(known_since, clock_confirmed_at.is_some(), now, window);
         if !is_wait_over {
             return None;
         }
@@ -288,7 +288,8 @@ impl Trust {
         self.trust_reason.clone()
     }
 
-    /// Forbids signing at or below what the ledger may have lost by `lost_until`. Returns whether the wait of two epochs is over.
+    /// The ledger may lack signatures made before `lost_until`. Forbids signing for their slots and epochs. Returns whether the wait of two
+    /// epochs is over.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -310,7 +311,7 @@ impl Trust {
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // With an unconfirmed clock the floor could be wrong. Clear `lost_bound`, which blocks all signing.
+        // With an unconfirmed clock the floor could be wrong. Nothing is signed while `lost_bound` is `None`.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -329,7 +330,7 @@ impl Trust {
     ) -> Option<Time> {
         // The peers' claims include every signature since `covered_since`, unless a claim is disputed.
         let reported_since = if self.is_disputed { None } else { self.covered_since };
-        // Since the former process ended, every signature is in the ledger. Knowing that time needs a confirmed clock.
+        // The ledger has every signature made after the previous process ended. That end time is known only once the clock is confirmed.
         let former_process_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
         earliest(reported_since, former_process_end)
     }
@@ -343,7 +344,7 @@ impl Trust {
         }
     }
 
-    /// Returns a time after which the peers have seen and reported every signature of this node. Returns `None` while too few peers have
+    /// Returns a time T such that the peers' claims cover everything this node has signed since T. Returns `None` while too few peers have
     /// replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
@@ -352,12 +353,12 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // Use the time since which all peers have been recording, if that is earlier.
+        // Either is enough: one honest peer saw everything, or all peers were recording. Take the earlier time.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns a time after which an honest peer has seen every signature of this node. That takes the word of f + 1 peers, because at
-    /// least one of them is honest.
+    /// Returns a time T such that an honest peer has seen everything that this node signed since T. f + 1 peers must claim this, so that
+    /// one of them is honest.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -387,24 +388,25 @@ impl Trust {
         if are_former_duties_over {
             return Some(assumed_end);
         }
-        // A slow clock makes `assumed_end` too early, so raise it to at least one slot before `clock_confirmed_at`.
+        // The clock may have been slow until `clock_confirmed_at`, so assume the former process ran until no earlier than
+        // `clock_confirmed_at` minus one slot.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
 
     /// Returns when a former process of this node is assumed to have ended.
-    ///
-    /// Assumes that it ended when the check began, if f > 0 (the cluster tolerates a wrong guess) or enough peers have replied (they would
-    /// report it). Otherwise returns `None` for two epochs, and then `began` + 1 epoch.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.covered_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
+            // The cluster tolerates a wrong guess, or the peers would have reported a running process.
             return Some(self.began);
         }
         if now < after(self.began, 2 * window.epoch_ns()) {
+            // Too early to tell.
             return None;
         }
+        // Assume that the former process ran for one more epoch.
         Some(after(self.began, window.epoch_ns()))
     }
 
@@ -425,14 +427,15 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // Remember the time of the first call, even if no write is due. No earlier process of this node signed after it.
-        let others_signed_until = *self.others_signed_until.get_or_insert(now);
+        // Remember the time of the first call, even if no write is due.
+        let earlier_processes_ended_by = *self.earlier_processes_ended_by.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
             return None;
         }
         self.floor_write = FloorWrite::UnderWay;
-        let single_peer_limit = highest_signable_by(others_signed_until, window);
+        // Cap a single peer's claim at the highest message that the earlier processes could have signed.
+        let single_peer_limit = highest_signable_by(earlier_processes_ended_by, window);
         let mut floors = Vec::new();
         for key in validators {
             let floor = self.claimed_floor(&key, single_peer_limit).raised_to(self.common_floor);
@@ -470,7 +473,7 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest claim, capped at `limit`. A higher value counts only if f + 1 peers claim at least that much.
+    /// Returns the highest claim. One peer can raise the result up to `limit`; going above `limit` takes f + 1 peers.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);
@@ -494,8 +497,7 @@ impl Trust {
 
     /// Finishes the write that [`Trust::take_floors`] has begun. Returns the signatures that peers have seen but the ledger lacked.
     ///
-    /// `outcome` lists the validators whose ledger was (possibly) behind the new floors. `outcome` is `None` if the write has failed, and
-    /// the write is then retried.
+    /// `outcome` is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -509,7 +511,7 @@ impl Trust {
         // If the required floors have risen during the write, they have to be written too.
         let needs_second_write = self.floor_write == FloorWrite::UnderWayAndDue;
         self.floor_write = if needs_second_write { FloorWrite::Due(now) } else { FloorWrite::Done };
-        // A peer disputes the ledger if it claims a higher source epoch that too few peers confirm.
+        // Record a dispute if a peer claims a source epoch above the ledger's and too few other peers confirm it.
         if possibly_behind.iter().any(|validator| self.has_unconfirmed_source(validator)) {
             self.note_dispute(now, window);
         }

@@ -36,12 +36,11 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         if is_covered_by_floor {
             continue;
         }
-        // The record's source or target is above the floor. Its other epoch can be below the floor, but only if a slashable history was
-        // imported.
+        // After a slashable import, a record can have one epoch above the floor and one below.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
-            // An importing client takes the file's lowest epochs as its floor, so this record would lower that floor. Therefore only one
-            // record is exported, with the highest source and the highest target.
+            // An importing client takes the file's lowest epochs as its floor, so this record would lower that floor. So drop all records,
+            // and export only the highest source and target.
             let highest = history.watermark().vote.unwrap_or(floor);
             return vec![exported_attestation_at(history, highest)];
         }

@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
 /// old node's file, and `in_effect` has the registrations that are in effect.
 ///
-/// After a change of fee recipient, blocks may still pay the former recipient for two epochs. Without this data, the successor would assume
-/// that the fee recipient has only just changed. So it would accept the lock's original recipients for two more epochs.
+/// After a change of fee recipient, blocks may still pay the former recipient for two epochs. Without this data, the successor would treat
+/// its start as a change of recipient, and wrongly accept the lock's original recipient for two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

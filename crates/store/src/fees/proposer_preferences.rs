@@ -96,8 +96,8 @@ impl PreferenceStore {
     /// Returns a validator's registered gas limit, and the limit to request for its blocks. If the registered limit is a default value, the
     /// network's scheduled limit is requested instead.
     ///
-    /// `changed` is the gas limit of a registration that has replaced the one in the cluster lock, if any. `scheduled` is the gas limit
-    /// that the network has scheduled, if any.
+    /// `changed` is the gas limit of a newer registration, if any. It overrides the lock's limit. `scheduled` is the gas limit that the
+    /// network has scheduled, if any.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // Assume that the operators chose the limit, unless it equals our default or the default with which the lock was created.

@@ -19,11 +19,28 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// A function that lists the registrations. The cluster lock already has them in memory, so reading them on demand avoids a second copy.
-type ListRegistrations = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
+/// Registrations that have passed the verification, or that need none.
+#[derive(Clone)]
+enum VerifiedRegistrations {
+    /// The cluster lock already has them in memory, so reading them on demand avoids a second copy.
+    InLock(Arc<Lock>),
+    Listed(Arc<[SignedValidatorRegistration]>),
+}
+
+impl VerifiedRegistrations {
+    /// Returns a copy of the registrations. Locks of old versions have none.
+    fn to_vec(&self) -> Vec<SignedValidatorRegistration> {
+        match self {
+            VerifiedRegistrations::InLock(lock) => {
+                lock.validators.iter().filter_map(|validator| validator.builder_registration).collect()
+            }
+            VerifiedRegistrations::Listed(registrations) => registrations.to_vec(),
+        }
+    }
+}
 
 /// The result of the verification. Only a success gives access to the registrations.
-type Verdict = Result<ListRegistrations, cluster::Error>;
+type Verdict = Result<VerifiedRegistrations, cluster::Error>;
 
 /// The validators' builder registrations. Clones share one state.
 #[derive(Clone)]
@@ -37,11 +54,11 @@ pub struct Registrations {
 impl Registrations {
     /// Wraps the registrations without verifying them. The caller must have verified them already.
     pub fn trusted(registrations: Vec<SignedValidatorRegistration>) -> Registrations {
-        Registrations::of_verified(Arc::new(move || registrations.clone()))
+        Registrations::of_verified(VerifiedRegistrations::Listed(registrations.into()))
     }
 
-    fn of_verified(list: ListRegistrations) -> Registrations {
-        let verdict = std::future::ready(Ok(list)).boxed().shared();
+    fn of_verified(registrations: VerifiedRegistrations) -> Registrations {
+        let verdict = std::future::ready(Ok(registrations)).boxed().shared();
         Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
     }
 
@@ -54,12 +71,10 @@ impl Registrations {
         marker: VerifiedMarker,
         shutdown: CancellationToken,
     ) -> Registrations {
-        let list_registrations = lister_of(Arc::clone(&lock));
         let task = tokio::task::spawn_blocking(move || -> Verdict {
             check(&lock)?;
             marker.write();
-            // Only a successful verification hands out the closure `list_registrations`. So nobody can get unverified registrations.
-            Ok(list_registrations)
+            Ok(VerifiedRegistrations::InLock(lock))
         });
         let verdict = async move { task.await.expect("verifying does not panic") }.boxed().shared();
         let verdict_for_shutdown = verdict.clone();
@@ -88,9 +103,8 @@ impl Registrations {
 
     /// Waits until the lock's registrations are verified, and returns the registrations in effect. Returns `None` if any is invalid.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
-        // The verification runs in the background. On success, its result is a closure that lists the lock's registrations.
-        let list_registrations = self.verdict.clone().await.ok()?;
-        let mut all = list_registrations();
+        let verified = self.verdict.clone().await.ok()?;
+        let mut all = verified.to_vec();
         // Where the operators have signed a newer registration, it replaces the one in the lock.
         let newer = self.changed();
         all.retain(|in_lock| !newer.contains_key(&GroupKey(in_lock.message.pubkey)));
@@ -114,11 +128,6 @@ fn check(lock: &Lock) -> Result<(), cluster::Error> {
     lock.check_batched(Check::Registrations, &BatchContext { workers: &Sequential, seed: batch_seed() })
 }
 
-/// Returns a function that lists the lock's registrations. Locks of old versions have none.
-fn lister_of(lock: Arc<Lock>) -> ListRegistrations {
-    Arc::new(move || lock.validators.iter().filter_map(|validator| validator.builder_registration).collect())
-}
-
 impl Membership {
     /// Verifies the lock's builder registrations now. Does nothing if the lock is already marked as verified, or if the operator skips the
     /// checks.
@@ -128,7 +137,8 @@ impl Membership {
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn verify_registrations(&self) -> Result<(), Error> {
-        if self.marker_to_write.is_none() {
+        let is_verified_or_skipped = self.marker_to_write.is_none();
+        if is_verified_or_skipped {
             return Ok(());
         }
         check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
@@ -145,6 +155,6 @@ impl Membership {
                 shutdown.clone(),
             );
         }
-        Registrations::of_verified(lister_of(Arc::clone(&self.lock)))
+        Registrations::of_verified(VerifiedRegistrations::InLock(Arc::clone(&self.lock)))
     }
 }

@@ -113,19 +113,22 @@ async fn serve_one(
             let reply = if request.lock_hash == lock_hash {
                 execute_command(command, is_this_node, clock, ledger, lock_rotation).await
             } else {
-                // The client wants to change another cluster than the one that this node runs. It prints this text after the ledger's path,
-                // so "its" refers to the ledger.
-                Reply::Refused(format!(
-                    "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
-                ))
+                refuse_other_cluster(lock_hash)
             };
             let _ = codec::write(&mut stream, &reply).await;
         }
     }
 }
 
-/// Executes and logs a ceremony's command. While this node is in a ceremony, other processes may only ask whether the key shares have a
-/// last epoch.
+/// Returns the refusal of a command that is meant for another cluster. `lock_hash` is the lock that this node runs.
+fn refuse_other_cluster(lock_hash: Root) -> Reply {
+    Reply::Refused(format!(
+        "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
+    ))
+}
+
+/// Executes and logs a ledger command. During this node's own ceremony, refuses commands from other processes, except the query for the
+/// shares' last epoch.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -142,8 +145,8 @@ async fn execute_command(
     reply
 }
 
-/// Returns a refusal if the command could interfere with a ceremony that the node is running. Call this only for a command from outside the
-/// node, which belongs to another ceremony.
+/// Returns a refusal if the command could interfere with a ceremony that the node is running. Call this only for commands from another
+/// process. Such a command always belongs to a different ceremony.
 ///
 /// A ceremony stores an expiry epoch for the key shares in the ledger, but the ledger does not record which ceremony stored it. So a second
 /// ceremony could remove that expiry, or mistake it for its own.
@@ -154,7 +157,6 @@ pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: 
     }
     // When the node begins a ceremony, it stores the ID of the suggested change. Without that ID, no ceremony is running.
     let suggestion = lock_rotation.suggestion()?;
-    // The client prints this text after the ledger's path, so "its" refers to the ledger.
     Some(Reply::Refused(format!(
         "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"
     )))

@@ -89,7 +89,7 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     let json = history.to_json();
     let replace = |place: &Path| {
         if exists(place)? {
-            // The import refuses to add validators from a file that it cannot rename, so do not write to such a file.
+            // The import must rename this file to mark it as used. Fail now if it cannot be renamed.
             require_markable(place).map_err(|cause| Error::Write { path: place.to_owned(), cause })?;
         }
         directory::replace_file(place, json.as_bytes(), 0o644)

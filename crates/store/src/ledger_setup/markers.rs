@@ -34,7 +34,8 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     let Some((_, history)) = declared(data)? else { return Ok(false) };
     // Another client may still use keys that were split, or that have attested in the past.
     //
-    // A history that reaches the current epoch does not count: our old shares may still be attesting, and would look like a doppelganger.
+    // If the history reaches the current epoch, it probably comes from this cluster's previous shares. Those may still attest, and the
+    // check would mistake them for a doppelganger.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -55,8 +56,7 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 /// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
 /// this before importing a history. `last_target` is its highest target epoch.
 ///
-/// Phalanx normally learns from its file `keys-split` that the keys were in use elsewhere. But another program may have split the keys
-/// without writing that file. Then only the imported attestations show that the keys were in use.
+/// Imported attestations show that another client has used the keys, and it may still be running.
 ///
 /// No check is requested if a node has already run here. Nor is one requested if the cluster has just made new key shares. The old shares
 /// sign until the handover, and the check would mistake them for another client.
@@ -81,7 +81,7 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the previous key shares may still be signing: a history file awaiting import has an attestation in epoch `now` or later.
+/// Whether a history file that awaits import has an attestation in epoch `now` or later. If so, the old key shares may still be signing.
 ///
 /// If `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
@@ -118,8 +118,8 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
 /// Whether the history has attestations, and all of them are from before the epoch `now`. If so, the keys were in use elsewhere, and need a
 /// doppelganger check.
 ///
-/// Skip the check if any attestation is from `now` or later: this cluster's old shares may still be signing, and would look like a
-/// doppelganger.
+/// An attestation from `now` or later suggests that the history comes from this cluster's old shares. They may still be signing and would
+/// look like a doppelganger, so the result is false.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }

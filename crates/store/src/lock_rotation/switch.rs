@@ -187,7 +187,7 @@ impl Switching<'_> {
         let exits = data.path(names::EXITS);
         // `signed_again` exists unless an earlier attempt has already moved it into place.
         if signed_again.exists() {
-            // The old directory also records which exits the operator has cancelled. These notes are moved out before it is deleted.
+            // Move the notes of cancelled exits into `signed_again`, so that they survive the deletion of the old directory.
             ExitStore::partial(data).move_notes(&self.lock_rotation.exits())?;
             remove_directory(&exits)?;
             rename_if_there(&signed_again, &exits)?;
@@ -195,10 +195,8 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Carries the node's notes about its peers over to the next lock, and deletes the old lock's suggestions.
-    ///
-    /// The peers' watermarks are stored by operator position, so they are re-indexed for the next lock. `names::TABLE` says which other
-    /// files are moved into place or deleted.
+    /// Re-indexes the peers' watermarks for the next lock's operator positions. Then moves in or deletes the files that `names::TABLE`
+    /// marks as `Brought` or `Removed`.
     fn carry_notes(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);

@@ -51,8 +51,7 @@ impl Clearance {
         }
     }
 
-    /// Whether an early source is the only obstacle: the floor is already stored, and the target is safe. An attestation with such a source
-    /// could surround one that the ledger has lost. So the node has to wait until the chain justifies a later epoch.
+    /// Whether the attestation is withheld only because its source epoch is too low, so that it could surround a lost attestation.
     pub(crate) fn awaits_later_source(self, message: Signable) -> bool {
         let Clearance::Above(lost_bound, stored_floor) = self else { return false };
         let Signable::Attestation { source, target } = message else { return false };

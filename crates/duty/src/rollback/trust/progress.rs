@@ -16,17 +16,22 @@ impl Trust {
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
         // As in `assumed_process_end`: with f = 0, assume that the former process runs for one more epoch, and start signing one epoch
-        // after that. Otherwise there is no wait.
+        // after that.
         let tolerates_no_fault = self.size.faults == 0;
-        let former_process_end = if tolerates_no_fault { after(self.began, epoch_ns) } else { self.began };
-        let signing_from = if tolerates_no_fault { after(former_process_end, epoch_ns) } else { self.began };
+        let (former_process_end, signing_from) = if tolerates_no_fault {
+            let assumed_end = after(self.began, epoch_ns);
+            (assumed_end, after(assumed_end, epoch_ns))
+        } else {
+            (self.began, self.began)
+        };
         let first_slot = window.slot_at(signing_from);
 
         // The ledger may have lost signatures, so the node signs only above their highest epoch and slot. That bound is estimated until it
         // is known.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(former_process_end, window));
 
-        // The check can withhold attestations for two epochs after the former process has ended.
+        // Some attestations may be signed earlier, but all are allowed only from the first epoch that starts two epochs or more after the
+        // former process ended.
         let last_withholding_instant = after(former_process_end, 2 * epoch_ns - 1);
         let last_withholding_epoch = spec.epoch_of(window.slot_at(last_withholding_instant));
         Some(StartCheck {
@@ -39,8 +44,7 @@ impl Trust {
         })
     }
 
-    /// Counts the useful replies. A reply is useful if the peer vouches that it has seen all of this node's signatures since at least one
-    /// epoch before the check began.
+    /// Counts the peers whose gapless record of this node's signatures starts an epoch or more before the check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };
