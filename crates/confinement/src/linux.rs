@@ -30,8 +30,8 @@ const LANDLOCK: ABI = ABI::V1;
 /// Returns `None` if both work. Returns an explanation if one of their system calls is missing or forbidden.
 ///
 /// # Errors
-/// Fails if the test breaks down although the system calls may be available. An intruder could cause such a failure by exhausting a
-/// resource. So the caller must not turn confinement off after an error.
+/// The test failed for any other reason, such as a lack of memory. An intruder could cause such a failure, so the caller must not turn
+/// confinement off after an error.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
     trial.join().map_err(|_| io::Error::other("the trial has panicked"))?

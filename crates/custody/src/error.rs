@@ -330,14 +330,13 @@ pub enum Error {
     },
 }
 
+const GRANT_ACCESS_OR_SWITCH_USER: &str = "The user that runs this has no permission: change the owner or the mode of the file and of the \
+    directories above it, or run this as the user that has it";
+
 /// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
 pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
-        // The operator can either grant the permission, or run the command as a user who already has it.
-        io::ErrorKind::PermissionDenied => {
-            "The user that runs this has no permission: change the owner or the mode of the file and of the directories above \
-             it, or run this as the user that has it"
-        }
+        io::ErrorKind::PermissionDenied => GRANT_ACCESS_OR_SWITCH_USER,
         io::ErrorKind::IsADirectory => "This is a directory: name the file in it",
         io::ErrorKind::NotADirectory => "A part of the path is no directory: correct the path",
         io::ErrorKind::ReadOnlyFilesystem => {

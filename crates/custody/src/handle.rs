@@ -133,8 +133,8 @@ impl CustodyHandle {
 
     /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. The ledger lowers any value that is more than one epoch in the future
-    /// to that limit. Afterwards, the ledger refuses anything below these values.
+    /// `seen` holds each validator's highest signed epochs and slot. The ledger caps each value at one epoch from now. Afterwards, the
+    /// ledger refuses anything below these values.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -164,8 +164,8 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// A full block and a bare `Signed::BlockRoot` have the same signing root, but only the block may be signed. The key's `bool` (can be
-/// permitted) keeps them in separate groups.
+/// A full block and a bare `Signed::BlockRoot` have the same signing root, but only the block may be signed. So the map is keyed by
+/// (signing root, whether a permit can cover the message).
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

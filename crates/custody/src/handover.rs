@@ -52,6 +52,7 @@ pub fn execute<S: Store>(
     Ok(match command {
         // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
+        // A promise exists, so this returns the refusal.
         Command::SignedUpTo if ledger.handover().is_some() => require_no_promise(ledger),
         // The shares may still sign in the current epoch, so never report an earlier epoch.
         Command::SignedUpTo => {
@@ -72,10 +73,9 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Executes a command once the lock is proven to be replaced. The shares' last epoch is then permanent.
+/// Like [`execute`], for a lock that is proven to be replaced. The shares' last epoch is then permanent.
 ///
 /// `Release` reports success, but changes nothing. `Promise(last)` gets the reply `Late` if the shares have signed after the epoch `last`.
-/// They may have done so before the proof arrived.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -106,8 +106,8 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
 
 /// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.
 ///
-/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. The old shares may have used a source
-/// as high as `last - 1`, so the history also forbids any lower source.
+/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. It also forbids a source below
+/// `last - 1`, because such a vote could surround the old shares' last vote.
 ///
 /// The history's genesis validators root is zero. The node fills in the real root at its first start.
 pub fn initial_history(

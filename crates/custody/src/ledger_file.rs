@@ -75,7 +75,7 @@ impl SqliteStore {
     /// # Errors
     /// - The file is missing. To start without history, use [`create`](SqliteStore::create).
     /// - The file is not an intact ledger, or belongs to another network, cluster or release.
-    /// - The ledger belongs to another cluster lock, whose key shares expire ([`Error::OtherShares`]).
+    /// - The ledger belongs to another cluster lock and has an expiry epoch ([`Error::OtherShares`]).
     /// - Another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))

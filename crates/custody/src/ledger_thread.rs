@@ -216,18 +216,14 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Find the validators for which the ledger certainly lacks a signature. Do so before the write, because a write can fail and still
-        // reach the disk. A retry would then find the ledger up to date, and report nothing. `unreported` keeps these validators until a
-        // call succeeds.
+        // Save the lagging validators in `unreported` first: a failed write may still reach the disk, and a retry would no longer see them.
         let certainly_behind = ledger.lacking(&seen);
-        let is_superseded =
-            |earlier: &Behind| certainly_behind.iter().any(|behind| behind.key == earlier.key);
-        self.unreported.retain(|earlier| !is_superseded(earlier));
-        self.unreported.extend(certainly_behind);
+        insert_or_replace(&mut self.unreported, certainly_behind);
         // `reconcile` writes the marks, and returns the validators that are certainly or possibly behind. The certain ones were added
         // above.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
-        self.unreported.extend(reconciled.into_iter().filter(|behind| !behind.is_certain()));
+        let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_certain());
+        self.unreported.extend(possibly_behind);
         for (key, mark) in seen {
             raise_watermark(&mut self.watermarks, key, mark);
         }
@@ -282,10 +278,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Opens the ledger's file again, and restores what this process knows.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // `inherited` is what *earlier* processes have signed. If peers have seen more than that, the ledger has lost records.
-        //
-        // A reopened ledger would count this process's records as inherited too, which could hide such a loss. So keep the original
-        // `inherited`.
+        // Keep the original `inherited` (what earlier processes signed). Reopening would add this process's signatures to it, and so hide
+        // lost records from the rollback check.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
@@ -341,6 +335,13 @@ fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
         target: epochs.target.min(limits.last_target()),
     };
     Watermark { vote: mark.vote.map(cap_epochs), block: mark.block.map(|slot| slot.min(limits.last_slot())) }
+}
+
+/// Appends the `newer` entries to `list`, and removes the older entries of the same validators.
+fn insert_or_replace(list: &mut Vec<Behind>, newer: Vec<Behind>) {
+    let is_superseded = |earlier: &Behind| newer.iter().any(|behind| behind.key == earlier.key);
+    list.retain(|earlier| !is_superseded(earlier));
+    list.extend(newer);
 }
 
 /// Raises the validator's highest signed epochs and slot to at least `mark`.

@@ -67,7 +67,7 @@ impl LedgerStore for SqliteStore {
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         let verdicts = ledger.permit_again(request)?;
-        // This store writes nothing to disk, so grant nothing, and return only the refusals.
+        // This store's records are not durable, so no key may sign. The permit only carries the ledger's refusals.
         let may_sign = |_: &GroupKey| false;
         Ok(SigningPermit::new(&verdicts, may_sign))
     }

@@ -139,8 +139,8 @@ impl ReducedMessage {
 
     /// Whether the message may be signed without further checks.
     ///
-    /// Blocks and attestations are not harmless, because they need a record in the ledger. Nor are exits, deposits, registrations and
-    /// changes of withdrawal credentials, because they affect the stake or the fees.
+    /// Blocks and attestations need a record in the ledger. Exits, deposits, registrations and credential changes affect the stake or the
+    /// fees. All other messages are harmless.
     ///
     /// The match lists every domain, so that a new domain forces a decision here.
     pub(crate) fn is_harmless(&self) -> bool {

@@ -118,9 +118,7 @@ impl ShareDirectory<'_> {
                         keyrings.entry(index).or_insert_with(|| Keyring::new(&share_keys(lock, index)));
                     keyring.add(secret)?;
                 }
-                // A whole key is fatal. `not_a_share_error` and `share_of` report a whole key as `Error::InFile`, and no other error here
-                // has that variant.
-                Err(whole_key @ Error::InFile { .. }) => return Err(whole_key),
+                Err(error) if is_whole_key_error(&error) => return Err(error),
                 Err(error) => problems.push(error.to_string()),
             }
         }
@@ -159,6 +157,11 @@ fn share_of(
     let key = PublicKeyBytes(secret.public_key().to_bytes());
     let (validator, index) = *owners.get(&key).ok_or_else(|| not_a_share_error(path, key, lock))?;
     Ok(SecretShare { validator, index, secret })
+}
+
+/// Whether the error says that a keystore holds a validator's whole key instead of a share.
+fn is_whole_key_error(error: &Error) -> bool {
+    matches!(error, Error::InFile { why, .. } if matches!(**why, Error::WholeKey { .. }))
 }
 
 fn not_a_share_error(path: PathBuf, key: PublicKeyBytes, lock: &Lock) -> Error {

@@ -24,8 +24,8 @@ pub use stage::{Stage, Waiting};
 
 /// Whether this is one of the outputs with which a ceremony finishes or fails.
 ///
-/// A restarted node replays its journal, and carries out only these outputs of the replay. [`Ceremony::resume`] recreates any other output
-/// that is still due.
+/// When a restarted node replays its journal, it discards every output except the final ones. [`Ceremony::resume`] recreates any other
+/// output that is still due.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -167,8 +167,7 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether this node has signed the lock, or is leaving and has reached [`Stage::NodeSignatures`]. The others can then complete the
-    /// lock without it.
+    /// Whether the others can complete the lock without this node: it has signed the lock, or it is leaving and has nothing more to sign.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -316,7 +315,7 @@ impl Ceremony {
         if self.is_leaving() {
             return Vec::new();
         }
-        // Return the longest per-object list. It may omit operators, but is empty only when all have signed everything.
+        // Each object has its own list of missing signers. Return the longest; it is empty only if nobody is missing.
         let objects = self.objects_to_sign();
         let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()

@@ -97,8 +97,8 @@ impl HandoverAgreement {
     /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
     /// All operators compute the same result.
     ///
-    /// At most f operators may lie, so the f highest reports are discarded. The result is the highest remaining report plus
-    /// `NOTICE_EPOCHS`. At least one honest report is as high as the highest remaining one, so liars cannot postpone the result.
+    /// Takes the (f+1)-th highest report and adds `NOTICE_EPOCHS`. One of the top f+1 reports is honest, so f liars cannot push the result
+    /// later.
     ///
     /// Liars could make the result too early. An honest ledger that has already signed in a later epoch then refuses the result, and the
     /// ceremony fails.

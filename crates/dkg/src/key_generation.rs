@@ -21,10 +21,10 @@ impl KeyGeneration {
     /// - New shares of existing keys always use Pedersen.
     /// - New keys use FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of Pedersen lets a few colluding
     ///   operators choose and learn a new key.
-    /// - Any other new keys use the algorithm that the definition names.
+    /// - Otherwise, use the definition's algorithm.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         let definition_names_pedersen = plan.definition.dkg_algorithm == "pedersen";
-        // This is always true for a new cluster, because its operators' clients are unknown.
+        // A new cluster may always include Charon, because its operators' clients are unknown.
         let may_include_charon = !plan.is_phalanx_only();
         if plan.is_reshare() || (definition_names_pedersen && may_include_charon) {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))

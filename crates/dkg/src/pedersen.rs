@@ -145,8 +145,8 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // Fail instead of dropping an excess message: a resend is not journaled, so after a crash the replay would lose the message for
-        // good.
+        // Do not drop an excess message and rely on a resend: the journal records only the first copy, so a replay after a crash would drop
+        // it again and never see the resend.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
             // `OperatorIndex` is the cause for any unexpected message.
@@ -275,8 +275,7 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // The peer's keys do not match ours. If it has sent all keys of this batch, one is wrong, unless it is leaving and gets no
-            // share. Otherwise keep waiting.
+            // A key is missing or wrong. If a peer that gets a share has sent the whole batch, the key is wrong.
             let has_announced_enough = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_announced_enough && gets_share {

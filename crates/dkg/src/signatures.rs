@@ -56,8 +56,7 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decompression is slow. So once this node has signed and is idle, sets from the quorum (see [`is_in_quorum`]) are decompressed on
-    /// arrival.
+    /// Decoding is slow. After signing, this node only waits, so it uses that time to decode the sets that it will combine.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();

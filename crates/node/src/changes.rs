@@ -161,8 +161,7 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // The node records who has received signed exits, and learns that from the suggestions. Update the record before `sweep` deletes
-        // old suggestions. If the node was offline, even an old suggestion may be new to it.
+        // Record who has received signed exits before `sweep` deletes the suggestions that say so.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {

@@ -48,6 +48,9 @@ use self::startup_checks::StartupChecks;
 use crate::error::Failure;
 use crate::{Config, Error};
 
+const TOO_RECENT_OR_NO_BACKUP: &str =
+    "former key shares stay until they are old, and the present ones are in a backup";
+
 /// How long the keeper waits for the slashing ledger to close. After a timeout, the ledger's write-ahead log stays on disk, and the next
 /// start reads that log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -349,8 +352,7 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // More backups qualify when a parcel replaces an older one. A peer may hold an older one without our knowledge, so allow those
-        // backups too.
+        // Assume that a peer already holds a parcel, since we cannot know. That gives the widest set of allowed recovery keys.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -377,9 +379,7 @@ impl Keeper {
         };
         let may_delete = backups::has_shares(data, lock_hash) && former_shares.iter().all(is_old);
         if !may_delete {
-            return Err(refused(
-                "former key shares stay until they are old, and the present ones are in a backup",
-            ));
+            return Err(refused(TOO_RECENT_OR_NO_BACKUP));
         }
         Ok(former_shares.iter().try_for_each(FormerShares::delete)?)
     }

@@ -83,7 +83,8 @@ fn confirm_keys(
     let encodings = sharing.shares[decoded.len()..].iter().copied().chain([sharing.group]);
     for (point, encoding) in computed.iter().zip(encodings) {
         let key = PublicKey((*point).into());
-        if *point == blst_p1_affine::default() || key.to_bytes() != *encoding {
+        let is_identity = *point == blst_p1_affine::default();
+        if is_identity || key.to_bytes() != *encoding {
             return None;
         }
         keys.push(key);

@@ -67,7 +67,7 @@ impl Signers {
                 signature: signature.into(),
             });
         }
-        // An added error can turn a signature into the identity. The verifier then returns `None`, which also counts as a rejection.
+        // A signature that the test has corrupted can be the identity. The verifier then returns `None`, which also counts as a rejection.
         verifier.check_subgroup_and_verify_all(&entries) == Some(true)
     }
 }
@@ -114,15 +114,17 @@ fn a_wrong_signature_is_never_accepted() {
             })
             .collect();
         if number % 200 == 0 {
-            // The batch must pass while its `size` signatures are still valid.
-            assert!(signers.passes_batch_check(&claims, random.seed()), "{size} that are right");
+            assert!(
+                signers.passes_batch_check(&claims, random.seed()),
+                "a valid batch of {size} was rejected"
+            );
         }
 
         let way = ways[random.below(ways.len())];
         let first = random.below(size);
         let (second, third) = ((first + 1) % size, (first + 2) % size);
-        // Falsify the batch. Three of the ways add *offsets* to signatures. The offsets of a `Pair` or a `Triple` cancel out in a plain
-        // sum, so only the batch's random factors can expose them. Those of a `WeightedPair` could cancel out if the factors were small.
+        // `Pair` and `Triple` add points that sum to zero. `WeightedPair` adds a·X and −b·X with a, b in 1..=4, to catch batch factors that
+        // are too small.
         let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
         let mut add = |at: usize, offset: &blst_p2| {
             claims[at].signature = points::sum(&claims[at].signature, offset);

@@ -220,7 +220,7 @@ fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     let x4600_5555 = sum(&shifted(&x46_0055, 8), &x55);
     let x46_0055_5555 = sum(&shifted(&x4600_5555, 8), &x55);
     let x4600_5555_5555 = sum(&shifted(&x46_0055_5555, 8), &x55);
-    // 0xaaab = 2·0x5555 + 1. So shift by 7, append 0x55 twice, then double and add the point. The doubling supplies the eighth shift.
+    // The last 16 bits are 0xaaab = 2·0x5555 + 1. Append 0x5555 with a shift of only 15 bits (7 + 8), then double and add the point.
     let x23_002a_aaaa_aad5 = sum(&shifted(&x4600_5555_5555, 7), &x55);
     // `half` is 0x2300_2aaa_aaaa_d555 times the point. Twice that factor, plus one, is (z + 1)/3.
     let half = sum(&shifted(&x23_002a_aaaa_aad5, 8), &x55);

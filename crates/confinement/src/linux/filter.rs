@@ -71,11 +71,8 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // The filter sees only the address's length. IP addresses are short, and pass. Libraries pass a full `sockaddr_un`, which is
-        // longer, so it is trapped and the broker connects.
-        //
-        // An intruder gains nothing by passing a short Unix address, because this process cannot get an unconnected Unix socket. Those from
-        // `socketpair` and from the broker are already connected.
+        // Allow `connect` only for addresses as short as an IP address. Libraries use a full `sockaddr_un`, so their Unix connects go to
+        // the broker. A short Unix address is harmless: every Unix socket this process can get is already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level,
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),

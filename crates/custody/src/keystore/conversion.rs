@@ -99,10 +99,16 @@ fn lock(directory: &Path) -> Result<File, Error> {
     }
 }
 
+const LINKS_OR_FOREIGN_LAYOUT: &str = "they are links, or in the layout of a validator client, which would not find them any more. Write \
+    new ones into another directory with --output-dir";
+
+const PASSPHRASE_INSIDE_DIRECTORY: &str =
+    "the file of the new passphrase is among them: keep it in another place";
+
 /// Checks that the keystores can be converted in place.
 ///
 /// Refuses keystores that are links. Refuses the directory layout of a validator client, because that client may still need the files as
-/// they are. Also fails if the file with the new passphrase lies inside the directory. In the error messages, "they" are the keystores.
+/// they are. Also fails if the file with the new passphrase lies inside the directory.
 fn require_convertible(
     directory: &Path,
     keystores: &[FoundKeystore],
@@ -125,11 +131,9 @@ fn require_convertible(
     if keystores.is_empty() {
         Err(Error::NoKeystores { directory: directory.to_owned() })
     } else if !keystores.iter().all(is_in_phalanx_layout) {
-        let why = "they are links, or in the layout of a validator client, which would not find them any more. Write new ones \
-                   into another directory with --output-dir";
-        Err(refusal(directory, why))
+        Err(refusal(directory, LINKS_OR_FOREIGN_LAYOUT))
     } else if is_passphrase_inside {
-        Err(refusal(directory, "the file of the new passphrase is among them: keep it in another place"))
+        Err(refusal(directory, PASSPHRASE_INSIDE_DIRECTORY))
     } else {
         Ok(())
     }

@@ -30,7 +30,7 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the last epoch in which the key shares may sign. The epoch is the only row of the table `turn`.
+    /// Stores or removes the last epoch in which the key shares may sign. The handover is stored in a one-row table, named `turn`.
     ///
     /// The digest is an XOR of row hashes. So the same call, `toggle`, both adds a row to the digest and removes it.
     pub(super) fn change_handover(

@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // If a start finds the mark "in use" but no write-ahead log, it assumes that records were lost. The checkpoint below empties the
-        // log, and a crash may follow. So clear the mark first, and set it again only after `record_owner` has written to the log.
+        // At startup, an in-use mark with an empty write-ahead log is treated as data loss. So clear the mark while the log is empty: from
+        // the checkpoint until `record_owner` writes.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;

@@ -65,11 +65,12 @@ impl Stage {
 impl Plan {
     /// Returns the number by which nodes refer to `stage` in their messages. That number is the stage's position in this ceremony, from 0.
     pub fn step(&self, stage: Stage) -> u64 {
+        let position_in_new_cluster_ceremony = stage.step();
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         match position {
             Some(index) => index as u64,
-            // The stage is not part of this ceremony, and so has no position in it. Fall back to its position in a ceremony for new keys.
-            None => stage.step(),
+            // This ceremony skips the stage, so the stage has no position in it.
+            None => position_in_new_cluster_ceremony,
         }
     }
 

@@ -164,8 +164,8 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        // Check that enough holders of old shares take part. A failure is returned only further below, because a problem with this node's
-        // own shares is reported first.
+        // Check now that enough old share holders take part, before `outcome` is moved. Defer the `?`, so that errors in our own shares
+        // take priority.
         let dealer_check_result = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());

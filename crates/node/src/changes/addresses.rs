@@ -113,13 +113,13 @@ impl AddressFile {
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 
-    /// Returns the addresses at which to dial the operators. `flag` is the value of `--p2p-peers`.
+    /// Returns the addresses at which to dial the operators. `cli_peers` is the value of `--p2p-peers`.
     ///
     /// Uses the flag's entries, except the outdated ones. If that leaves an operator without an address, uses the valid addresses that
     /// `self` stores for that operator.
-    fn merge_with_flag(&self, flag: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
+    fn merge_with_flag(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut addresses: Vec<_> =
-            flag.iter().filter(|entry| !self.outdated.contains(&flag_entry(entry))).cloned().collect();
+            cli_peers.iter().filter(|entry| !self.outdated.contains(&flag_entry(entry))).cloned().collect();
         let peers_in_flag: BTreeSet<u8> = addresses.iter().map(|entry| entry.peer).collect();
         for (peer, operator) in (0..=u8::MAX).zip(operators) {
             if peers_in_flag.contains(&peer) {
@@ -136,22 +136,27 @@ impl AddressFile {
         addresses
     }
 
-    /// Returns the address file as it must be after the operators change from `before` to `after`. `flag` is the value of `--p2p-peers`.
+    /// Returns the address file as it must be after the operators change from `before` to `after`.
     ///
-    /// An entry of the flag names an operator by its position. If that position goes to another operator, the entry is *outdated*, and must
-    /// no longer be used. The new file has two parts:
+    /// An entry of `--p2p-peers` (`cli_peers`) names an operator by its position. If that position goes to another operator, the entry is
+    /// *outdated*, and must no longer be used. The new file has two parts:
     ///
-    /// - the outdated entries of the flag;
-    /// - the addresses of the remaining operators. An address is left out if `--p2p-peers` has it in an entry that is not outdated.
-    fn after_change(&self, flag: &[PeerAddress], before: &[Operator], after: &[Operator]) -> AddressFile {
+    /// - the outdated entries of `--p2p-peers`;
+    /// - the remaining operators' addresses, except those that `--p2p-peers` still supplies.
+    fn after_change(
+        &self,
+        cli_peers: &[PeerAddress],
+        before: &[Operator],
+        after: &[Operator],
+    ) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);
         // The file stores each outdated entry in the text form of `flag_entry`.
         let mut outdated = self.outdated.clone();
-        outdated.extend(flag.iter().filter(|entry| has_moved(entry)).map(flag_entry));
+        outdated.extend(cli_peers.iter().filter(|entry| has_moved(entry)).map(flag_entry));
         let mut addresses = ByNode::new();
-        for known in self.merge_with_flag(flag, before) {
-            let is_valid_flag_entry = flag.contains(&known) && !outdated.contains(&flag_entry(&known));
+        for known in self.merge_with_flag(cli_peers, before) {
+            let is_valid_flag_entry = cli_peers.contains(&known) && !outdated.contains(&flag_entry(&known));
             if is_valid_flag_entry {
                 continue;
             }

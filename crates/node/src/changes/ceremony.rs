@@ -28,6 +28,9 @@ const RETRY: Duration = Duration::from_secs(30);
 
 const NEEDS_NO_CEREMONY: &str = "the change needs none";
 
+const DOPPELGANGER_CHECK_IS_RUNNING: &str =
+    "its doppelganger check still watches whether another client signs with the validators' keys";
+
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
     /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
@@ -35,6 +38,14 @@ pub(super) enum Ended {
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
+}
+
+/// How a successful ceremony ends for this node.
+enum Finished {
+    /// This node has the new lock.
+    NewLock,
+    /// This operator leaves the cluster, and so gets no lock. The field is as in [`Ended::Left`].
+    Left(Option<Epoch>),
 }
 
 /// What follows from one run of the ceremony's task.
@@ -60,9 +71,9 @@ pub(super) struct Ceremony {
 }
 
 struct Running {
-    task: AbortOnDropHandle<Result<Option<Ended>, setup::Error>>,
+    task: AbortOnDropHandle<Result<Finished, setup::Error>>,
     /// Whether the task was started with a copy of the new lock from another operator.
-    has_supplied_lock: bool,
+    was_lock_copied_by_hand: bool,
 }
 
 impl Ceremony {
@@ -119,10 +130,11 @@ impl Ceremony {
     /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
     /// for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // The operator can copy the new lock here by hand if this node missed the ceremony's end.
-        let has_supplied_lock = self.context.lock_rotation().finished_lock().exists();
+        // If this node missed the ceremony's end, the operator can copy a peer's new lock to `finished_lock()`. The task then finishes the
+        // ceremony with that lock.
+        let was_lock_copied_by_hand = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
-            return self.poll_task(has_supplied_lock);
+            return self.poll_task(was_lock_copied_by_hand);
         }
         // This node may have lost the ceremony's suggestion. Unless the ceremony is already over, wait until a peer sends the suggestion
         // again.
@@ -154,7 +166,7 @@ impl Ceremony {
                 status_text,
             );
             self.running =
-                Some(Running { task: AbortOnDropHandle::new(tokio::spawn(task)), has_supplied_lock });
+                Some(Running { task: AbortOnDropHandle::new(tokio::spawn(task)), was_lock_copied_by_hand });
         }
         None
     }
@@ -162,14 +174,13 @@ impl Ceremony {
     /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
     /// ceremony goes on, and also once the node has the new lock.
     ///
-    /// `has_supplied_lock` means that the operator has copied the new lock from a peer by hand. The task reads that file only at its start,
-    /// so it is restarted when the file appears.
-    fn poll_task(&mut self, has_supplied_lock: bool) -> Option<Ended> {
+    /// The task reads a hand-copied lock only at its start, so the task is restarted when that file appears.
+    fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
-        let is_supplied_lock_new = has_supplied_lock && !running.has_supplied_lock;
+        let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
         let Some(joined) = (&mut running.task).now_or_never() else {
-            if is_supplied_lock_new {
-                // Dropping the task aborts it. The next poll starts it again with the supplied lock.
+            if is_copied_lock_new {
+                // Dropping the task aborts it. The next poll starts it again with the copied lock.
                 self.running = None;
             }
             return None;
@@ -193,10 +204,10 @@ impl Ceremony {
     }
 
     /// Handles the result of the ceremony's task. After an error, schedules another attempt if the ceremony can resume.
-    fn handle_result(&mut self, result: Result<Option<Ended>, setup::Error>) -> Outcome {
+    fn handle_result(&mut self, result: Result<Finished, setup::Error>) -> Outcome {
         let error = match result {
-            Ok(None) => return Outcome::NewLock,
-            Ok(Some(ended)) => return Outcome::NoLock(ended),
+            Ok(Finished::NewLock) => return Outcome::NewLock,
+            Ok(Finished::Left(last_epoch)) => return Outcome::NoLock(Ended::Left(last_epoch)),
             Err(error) => error,
         };
         let why = match &error {
@@ -237,18 +248,13 @@ fn missing_lock_advice(context: &Context) -> String {
 
 /// Runs this node's part of the ceremony, and writes its progress to `status_text`. Cancelling `call_off` makes the node give the ceremony
 /// up, unless the node has already signed the new lock.
-///
-/// A successful ceremony has two possible results:
-///
-/// - `None`: this node has got the new lock.
-/// - [`Ended::Left`]: this node's operator has left the cluster, and so gets no lock.
 async fn take_part(
     context: Arc<Context>,
     id: Id,
     content: Content,
     call_off: CancellationToken,
     status_text: Arc<Mutex<Option<String>>>,
-) -> Result<Option<Ended>, setup::Error> {
+) -> Result<Finished, setup::Error> {
     let task_context = Arc::clone(&context);
     let joined = tokio::task::spawn_blocking(move || ceremony_options(&task_context, &content)).await;
     let options = match joined {
@@ -258,15 +264,15 @@ async fn take_part(
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &status_text);
-    // Unlike `call_off`, this token only pauses the ceremony. It is unused, because the caller pauses by aborting this task.
+    // The pause token is never cancelled: the caller pauses by aborting this task.
     let never_cancelled = CancellationToken::new();
     let outcome = ceremony::in_subprotocol(options, subprotocol, &mut report, never_cancelled).await?;
     let has_new_lock = outcome.is_some();
     if has_new_lock {
-        return Ok(None);
+        return Ok(Finished::NewLock);
     }
     // The ceremony has succeeded without giving this node a lock. That happens only if this operator leaves the cluster.
-    Ok(Some(Ended::Left(last_epoch_in_ledger(&context).await)))
+    Ok(Finished::Left(last_epoch_in_ledger(&context).await))
 }
 
 /// Returns the epoch after which the ledger refuses to sign. Returns `None` if the ledger has no such limit, or cannot be asked.
@@ -324,7 +330,7 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
             tracing::info!(topic = "change", %id, "{waits}");
             *text.lock() = Some(waits);
         }
-        // This node has signed the new lock, but does not have the complete lock yet.
+        // A peer gave up after this node signed the new lock. `is_finished: false` means that this node still lacks the complete lock.
         Progress::GaveUp { peer, why, is_finished: false } => {
             tracing::warn!(topic = "change", %id, %peer, why, "an operator has given up after this node signed the new lock");
         }
@@ -344,9 +350,7 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // `NodeState::wait` marks an unfinished doppelganger check.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
     if adds_operators && is_doppelganger_check_running {
-        return Err(ceremony_error(
-            &"its doppelganger check still watches whether another client signs with the validators' keys",
-        ));
+        return Err(ceremony_error(&DOPPELGANGER_CHECK_IS_RUNNING));
     }
     Ok(())
 }

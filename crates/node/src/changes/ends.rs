@@ -21,7 +21,8 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 kept abandoned changes in a separate file that is not backed up. Copy them into the ends file, which is.
+        // `read` also loads the abandoned changes from release 0.3.0's separate files. Write them to the ends file, so that backups include
+        // them.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -56,8 +57,8 @@ impl KnownEnds {
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // A lagging peer can verify only reports about its own, older lock. `report` signs ours again for each older lock with the same key
-        // shares.
+        // A lagging peer can verify only reports about its own, older lock. So `proofs.report` signs this node's report again for each
+        // older lock with the same key shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));

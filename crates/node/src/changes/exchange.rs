@@ -143,8 +143,8 @@ impl Exchange {
 
     /// Asks each connected peer whose pause is over for the statements that this node lacks.
     ///
-    /// The question lists this node's statements. A peer that sees a new statement in that list asks for it in turn. So when this node gets
-    /// a new statement, all pauses are shortened, and the statement spreads quickly.
+    /// A question also tells the peer which statements this node has, so that the peer can ask for them. To spread a new statement quickly,
+    /// this function shortens all pauses when the question changes.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

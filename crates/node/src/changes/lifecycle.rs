@@ -60,9 +60,8 @@ pub(super) async fn run(
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
         // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
-        //
-        // `promised` is the last epoch in which the ledger lets the shares sign, if there is such a limit.
-        let do_shares_expire = snapshot.disk.promised.is_some() || findings.shares.last_epoch().is_some();
+        let last_signing_epoch = snapshot.disk.promised;
+        let do_shares_expire = last_signing_epoch.is_some() || findings.shares.last_epoch().is_some();
         context.host.set_promised(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
@@ -75,7 +74,7 @@ pub(super) async fn run(
         // and never delay a step.
         tokio::select! {
             fresh = &mut next_snapshot => {
-                // If the ledger could not be asked this time, keep the previous snapshot's `promised` epoch.
+                // If the ledger could not be asked this time, keep the previous snapshot's last signing epoch.
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
                 next_snapshot = snapshot_after(PAUSE);
             }

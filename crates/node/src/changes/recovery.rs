@@ -53,8 +53,7 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. `with_meetings` also admits peers with mismatched key shares, because then either they or we need
-    // recovery.
+    // Reuse the node's connections. Include peers whose key shares differ from ours (`with_meetings`), since one side needs recovery.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };

@@ -21,7 +21,7 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 
 /// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// A next lock that fails verification is an error only if the switch has already begun, because a switch cannot be undone.
+/// If the next lock fails verification, keeps the present lock. If the switch has already begun, that is impossible, so returns the error.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
@@ -75,8 +75,9 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let is_ceremony_over = !lock_rotation.journal().exists();
     let pending = next.map(|next_lock| PendingLock { last_epoch: next_lock.last_epoch, is_ceremony_over });
     let action = start::first_action(has_left, node_state.phase, pending, current_epoch);
-    // Never switch under a running node. `Run` is safe: it fails on the locked ledger.
     if action == FirstAction::Switch && custody::SqliteStore::is_in_use(config.data.ledger()) {
+        // Another node process is using the ledger, so do not switch. Return `Run`: this process then exits with the error that the ledger
+        // is in use.
         return Ok(FirstAction::Run);
     }
     Ok(action)

@@ -141,7 +141,7 @@ pub(crate) async fn run(
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
-    // Kill the child: if it is compromised, it must not survive until a later, unconfined start, whose key shares it could read.
+    // Make sure that the child is dead. A compromised child could otherwise read the key shares of a later node that runs unconfined.
     child.kill().await?;
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;

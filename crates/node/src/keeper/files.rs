@@ -81,7 +81,7 @@ impl Files {
                 (Access::Delete, _) => Right::Delete,
                 (Access::Write, Shape::File) => Right::Write,
                 (Access::Write, Shape::Directory) => Right::Directory,
-                // The files in such a directory have different rights, which `Files::right` decides. This entry covers only the directory
+                // `Parts` is a directory whose files each have their own right (see `Files::right`). This entry covers only the directory
                 // itself.
                 (Access::Parts, _) => Right::Directory,
             };
@@ -174,8 +174,7 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    // The test below compares paths with their links resolved, which works only for existing paths. So if a protected path does not exist
-    // yet, use its nearest existing ancestor. Any existing directory that would contain the path also contains that ancestor.
+    // `canonicalize` needs an existing path, so a missing path is represented by its nearest existing ancestor.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
     let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();

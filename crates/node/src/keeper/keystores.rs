@@ -95,8 +95,8 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. Returns nothing if every validator has a share. Otherwise returns the
-    /// keystore errors, or logs a warning if there are none.
+    /// Decrypts all keystores, to test whether the node could start. If a validator lacks its share, returns the keystore errors. A
+    /// keystore that is simply absent causes only a warning.
     ///
     /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {

@@ -59,11 +59,7 @@ impl UnconfinedReason {
     ) -> Result<Option<UnconfinedReason>, Error> {
         if let Some(reason) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
-                let conflict_with_other_setting = format!("without it, {reason}");
-                return Err(Error::Setting {
-                    flag: "--require-confinement",
-                    why: conflict_with_other_setting,
-                });
+                return Err(conflicting_settings_error(&reason));
             }
             return Ok(Some(reason));
         }
@@ -120,13 +116,18 @@ impl UnconfinedReason {
     }
 }
 
+/// Returns the error for `--require-confinement` together with a setting that prevents confinement.
+fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
+    Error::Setting { flag: "--require-confinement", why: format!("without it, {reason}") }
+}
+
 impl fmt::Display for UnconfinedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the network code runs in one process with the key shares")?;
         match self {
             UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
             UnconfinedReason::System(why) => write!(f, ", because {why}"),
-            // Only a change of the cluster needs `--switch-keymanager-address`, to pass the new keystores on.
+            // The flag is needed only during a cluster change, to send the new keystores to the key manager.
             UnconfinedReason::KeyManager => f.write_str(
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),

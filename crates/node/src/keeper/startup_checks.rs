@@ -86,8 +86,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         Watch::Needless => false,
         // An earlier start began a check, and did not finish it.
         Watch::GoesOn => true,
-        // At the first start, a check begins if another client may still use these keys. That applies to keys that were split, and to keys
-        // that have attested before.
+        // This is the first start. Begin a check if the keys were split or have attested before: another client may still use them.
         Watch::IfKeysWereSplit => {
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?
         }

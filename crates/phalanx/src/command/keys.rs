@@ -65,6 +65,15 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
+/// Tells the operator to convert this directory of former keystores first, in a separate run.
+fn convert_separately_hint(directory: &Path) -> String {
+    format!(
+        "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those first, with \
+         --validator-keys-dir {}",
+        directory.display()
+    )
+}
+
 /// Re-encrypts the keystores of the node's former cluster locks. Call this before the current keystores are converted.
 ///
 /// If a directory cannot be converted, the current keystores are unchanged. The operator must first convert that directory separately.
@@ -74,13 +83,7 @@ fn convert_former_keystores(
     new: Option<&Passphrase>,
 ) -> anyhow::Result<()> {
     for directory in former::directories(&place.node)? {
-        convert(&directory, old, new).with_context(|| {
-            format!(
-                "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those \
-                 first, with --validator-keys-dir {}",
-                directory.display()
-            )
-        })?;
+        convert(&directory, old, new).with_context(|| convert_separately_hint(&directory))?;
         eprintln!("The former keystores in {} have the new protection.", directory.display());
     }
     Ok(())

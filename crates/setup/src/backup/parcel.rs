@@ -132,7 +132,7 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns what has to be imported into the slashing ledger before the node runs `new_lock`, the lock of the parcel's key shares.
+    /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
     ///
     /// If the parcel replaces the key shares and names the old shares' last epoch, the result allows signing only after that epoch. In any
     /// other case, the result lists only the validators that `new_lock` adds.
@@ -143,7 +143,8 @@ impl Recovering<'_> {
         let generation = parcel.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
         let shares_hash_in_parcel = generation.shares;
-        let has_new_shares = shares_hash_in_parcel != self.generation.shares;
+        let shares_hash_in_backup = self.generation.shares;
+        let has_new_shares = shares_hash_in_parcel != shares_hash_in_backup;
         if has_new_shares && let Some(last) = generation.last_old_epoch {
             // The new shares must sign only after the last epoch of the old shares.
             return handover::initial_history(keys, last, slots_per_epoch);

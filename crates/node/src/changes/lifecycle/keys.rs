@@ -15,7 +15,7 @@ use crate::keeper::request::Request;
 
 /// Makes the ledger refuse everything after the epoch `last`. The node keeps running, because its shares can still sign exits.
 ///
-/// Warns the operator if the ledger had no such limit, and the peers have sent a proof of it.
+/// Warns if this node first learns of the expiry from its peers' proof.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

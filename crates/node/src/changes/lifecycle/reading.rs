@@ -82,7 +82,7 @@ impl Reading {
         // re-enter it.
         let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
         let needs_restart = match &protocol.context.unconfined_reason {
-            // The node is outside its sandbox. It re-enters the sandbox once a temporary reason has passed.
+            // The node is outside its sandbox. If it left for a ceremony or a recovery (a temporary reason), it restarts once that is over.
             Some(reason) => reason.is_temporary() && !needs_key_shares(),
             // The node is in its sandbox.
             None => needs_key_shares(),

@@ -17,6 +17,14 @@ const RESTORE: &str = "stop it, move its directory away, and run `phalanx restor
 const BE_REPLACED: &str = "Without a backup, the other operators run `phalanx suggest replace-operator` with this operator's number, and \
     send you an invitation for `phalanx up`.";
 
+/// Says that this node has stopped signing, because its key shares do not match those of the named peers.
+fn shares_mismatch_text(peers: &[String]) -> String {
+    format!(
+        "this node signs no attestation and no block, because it has met other key shares at {}",
+        peers.join(" and ")
+    )
+}
+
 /// What the texts depend on, apart from the state of the key shares.
 pub(super) struct Surroundings<'a> {
     pub(super) spec: &'a Spec,
@@ -81,10 +89,7 @@ impl Surroundings<'_> {
             }
             SharesState::Contradicted(peers) => {
                 let names: Vec<String> = peers.iter().map(|peer| (self.operator_name)(*peer)).collect();
-                format!(
-                    "this node signs no attestation and no block, because it has met other key shares at {}",
-                    names.join(" and ")
-                )
+                shares_mismatch_text(&names)
             }
         })
     }
@@ -102,8 +107,8 @@ impl Surroundings<'_> {
     /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // `GIVE_UP` abandons a change and keeps the old shares. It is refused for a finished change, unless this operator has already run
-        // it for that change.
+        // `GIVE_UP` abandons a change and keeps the old shares. Some operators may have given up the change before it finished; only they
+        // may run `GIVE_UP` again.
         let if_abandoned_before = format!(
             "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
         );
@@ -128,7 +133,6 @@ impl Surroundings<'_> {
                 "Stop this node, move its directory away, and run `phalanx restore` with your latest backup: the node then fetches its new \
                  shares. {BE_REPLACED} If you were removed, stop the node for good. {if_abandoned_before}"
             ),
-            // "There" means the peers that the notice has just named.
             Remedy::AskPeers => format!(
                 "Ask there whether the cluster was changed. If it was, this node is outdated: run the node of the new lock instead, or \
                  {RESTORE} with your latest backup. {BE_REPLACED} If it was not, have the outdated nodes stopped, and then restart this one."

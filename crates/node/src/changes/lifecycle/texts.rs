@@ -40,6 +40,15 @@ const DELETED: &str = "The present key shares of all operators are safe, so this
 const LOSES_EXITS: &str = "this operator's pending exits end with the old key shares, because the threshold falls. Sign those that you \
     still want after the switch";
 
+const DO_NOT_DEPOSIT_YET: &str = "Nobody pays for them until `phalanx deposit check` says so";
+
+const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str =
+    "cannot keep the brake on the disk, and tries again. The brake stays as it is";
+
+const WHOSE_SHARES_EXPIRE: &str = "WHOSE KEY SHARES HAVE AN END";
+
+const KEEP_ORIGINALS: &str = "Leave them there";
+
 const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators report a backup and work";
 
 const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
@@ -85,18 +94,14 @@ impl Texts {
     /// Logs an error if the brake's file cannot be written or read. The *brake* halts signing after a slashing, and its file lists the
     /// slashed validators.
     ///
-    /// The node retries. The failure neither engages nor releases the brake.
+    /// The node retries. The failure neither halts nor resumes signing.
     fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
         if let Some(error) = failure
             && self.note_and_check_if_new("brake")
         {
-            tracing::error!(
-                topic = "ledger",
-                error,
-                "cannot keep the brake on the disk, and tries again. The brake stays as it is"
-            );
+            tracing::error!(topic = "ledger", error, "{CANNOT_READ_OR_WRITE_SLASHED_LIST}");
         }
     }
 
@@ -159,6 +164,7 @@ impl Texts {
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
         // A brief mismatch is normal while the nodes switch shares. Signing stops at once, but show a notice only if the mismatch lasts.
+        // `are_shares_replaced` becomes true only once the mismatch has lasted.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -220,7 +226,7 @@ impl Texts {
         }
     }
 
-    /// Shows whether the operator should make a new backup. Also warns once the former key shares are deleted.
+    /// Shows whether the operator should make a new backup. Also logs a warning after the former key shares are deleted.
     fn show_backups(&mut self, reading: &Reading, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &reading.disk;
@@ -318,7 +324,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             keystore_hint(context)
         ),
         Waiting::Turn(slot) => format!(
-            "this node takes the new validators at {}{}. Nobody pays for them until `phalanx deposit check` says so",
+            "this node takes the new validators at {}{}. {DO_NOT_DEPOSIT_YET}",
             time(slot),
             keystore_hint(context)
         ),
@@ -356,12 +362,13 @@ fn keystore_hint(context: &Context) -> String {
     if signs_by_itself {
         return String::new();
     }
-    // The originals must stay in the ceremony's output directory, because the node later moves them into place.
+    let new_keystores = context.lock_rotation().output().join(names::KEYSTORES);
+    let final_directory = config.replaced_paths().keystores;
     format!(
-        ". Before that, give the validator client or remote signer a copy of the keystores in {}. Leave them there: the node moves \
+        ". Before that, give the validator client or remote signer a copy of the keystores in {}. {KEEP_ORIGINALS}: the node moves \
          them to {}",
-        context.lock_rotation().output().join(names::KEYSTORES).display(),
-        config.replaced_paths().keystores.display()
+        new_keystores.display(),
+        final_directory.display()
     )
 }
 
@@ -404,7 +411,7 @@ fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
         // A peer with the same lock is listed only if its key shares expire.
-        PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
+        PeerLock::Same => format!("{name}, {WHOSE_SHARES_EXPIRE},"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };
     let peers: Vec<String> = peers.map(with_cause).collect();

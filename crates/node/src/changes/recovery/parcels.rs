@@ -136,10 +136,8 @@ impl Parcels {
     /// Finds out whether the peer stores one of our *parcels*, which are encrypted backups of our key shares. A restored node has no parcel
     /// on its own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
     ///
-    /// The node must find such a parcel in order to replace it, because the recovery key in a discarded backup may still decrypt it.
-    ///
-    /// The peer's word is not enough, because a lie would make this node seal its key shares needlessly. So the parcel is downloaded, and
-    /// `Parcel::parse` checks its signature.
+    /// A discarded backup may still decrypt an old parcel. So if a peer has one, this node seals a new parcel to replace it. A peer could
+    /// lie, so the parcel is downloaded and its signature checked.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -212,17 +210,21 @@ impl Parcels {
         } else {
             self.ask_keeper_to_seal(recipients)?
         };
-        let summary = self.locks.summaries().into_iter().find(|own| own.hash == hash);
-        let position = summary.and_then(|summary| summary.position(&self.me));
         tracing::info!(
             topic = "backup",
             backups = recipients.len(),
             "this node seals its key shares for its older backups"
         );
-        let position = position.ok_or("the node is not in that lock")?;
+        let position = self.own_position_in(hash).ok_or("the node is not in that lock")?;
         self.store.lock().put(position, &parcel)?;
         self.sealed.send_replace(());
         Ok(())
+    }
+
+    /// Returns this node's position among the operators of the lock with this hash.
+    fn own_position_in(&self, lock_hash: Root) -> Option<PeerIndex> {
+        let summary = self.locks.summaries().into_iter().find(|summary| summary.hash == lock_hash)?;
+        summary.position(&self.me)
     }
 
     /// Asks the keeper to encrypt the present lock's key shares as a parcel. Only the keeper holds these shares.
@@ -259,15 +261,19 @@ impl Parcels {
             keeping.len(),
             count(keeping.len() + lacking.len(), "peer")
         );
-        // Name the peers that have not confirmed the parcel. They may be offline or run 0.2.0 or older.
         if !lacking.is_empty() {
             let names: Vec<String> =
                 lacking.into_iter().map(|peer| self.context.host.operator(peer)).collect();
-            text += &format!(
-                " It is not known to be at {}: a peer needs a connection, and a release after 0.2.0.",
-                names.join(", ")
-            );
+            text += &not_confirmed_by(&names);
         }
         Some(text)
     }
+}
+
+/// Returns a sentence that names the peers that have not confirmed the parcel. They may be offline, or run 0.2.0 or older.
+fn not_confirmed_by(peers: &[String]) -> String {
+    format!(
+        " It is not known to be at {}: a peer needs a connection, and a release after 0.2.0.",
+        peers.join(", ")
+    )
 }

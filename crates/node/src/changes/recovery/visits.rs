@@ -115,9 +115,9 @@ impl RecoveryProtocol {
             let response = self.exchange_proofs(connection, &node.public_key).await?;
             // The response lists the proofs that the removed node lacked. If we have any of them, `exchange_proofs` has just sent them.
             let wanted_by_node = &response.unsettled;
-            let was_sent_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
-            // A node that was only just sent a proof does not count yet. The next visit shows whether the proof has arrived.
-            if was_sent_proofs { None } else { Some(node.public_key) }
+            let lacked_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
+            // Return the node only if it lacked none of our proofs. Otherwise the next visit checks that they have arrived.
+            if lacked_proofs { None } else { Some(node.public_key) }
         };
         let informed = join_all(to_visit.iter().map(inform)).await;
         host.shutdown().await;

@@ -93,10 +93,7 @@ pub(super) struct FlagAnswers<'a> {
 pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -> anyhow::Result<ChainView> {
     let endpoints = approver.beacon.endpoints();
     // Without `--beacon-node`, the URLs come from the settings that the node saves whenever it starts.
-    ensure!(
-        !endpoints.urls.is_empty(),
-        "no start of the node is saved, so name its beacon node with --beacon-node"
-    );
+    ensure!(!endpoints.urls.is_empty(), texts::NO_SAVED_BEACON_NODE);
     let data = pending_changes.node.data();
     let fetch = ChainView::fetch(endpoints, &pending_changes.lock, &data);
     Ok(pending_changes.runtime.block_on(terminal::asking_chain(fetch))?)
@@ -237,13 +234,9 @@ impl CheckedChange {
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
         );
-        let note_for_when_change_takes_effect = if content.removes(me) {
-            "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more."
-        } else {
-            "A validator client or a remote signer needs the new keystores then: the node's log says where they are.\n\
-             A new backup is due as soon as the ceremony is over."
-        };
-        checked.notes.push(note_for_when_change_takes_effect.to_owned());
+        let last_note =
+            if content.removes(me) { texts::NODE_WILL_STOP } else { texts::NEW_KEYSTORES_AND_BACKUP_NEEDED };
+        checked.notes.push(last_note.to_owned());
         Ok(checked)
     }
 
@@ -273,7 +266,6 @@ impl CheckedChange {
             );
         }
         self.notes.push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
-        // Deposits have to wait until that command confirms that they are safe.
         self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         Ok(())
     }
@@ -290,15 +282,10 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // Partial exits are dropped if the threshold is lowered, because an exit could then complete with fewer operators than its signers
-        // expected.
+        // A lower threshold would let an exit complete with fewer signers than they expected, so partial exits are dropped.
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
-            self.notes.push(
-                "Partial exits do not carry over to the lower threshold: whoever still wants an exit signs it after the switch. \
-                 A node of release 0.3.0 or older does carry them over, so its operator first runs `phalanx exit drop --all`."
-                    .to_owned(),
-            );
+            self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
         }
         if !content.removes(pending_changes.board().me()) {
             let partial_exits = ExitStore::partial(&pending_changes.node.data());
@@ -577,8 +564,8 @@ fn require_ready_for_ceremony(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. A stopped node makes this check by
-    // itself.
+    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. If the node is stopped, it makes this
+    // check itself when the ceremony begins.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }

@@ -31,6 +31,14 @@ const MAX_ENTRIES: usize = 100_000;
 /// lack the latest signatures.
 const FRESH_EPOCHS: u64 = 225;
 
+/// Returns the warning for a keystore that was not split because of its file name or location.
+fn not_split_warning(keystore: &Path) -> String {
+    format!(
+        "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
+        keystore.display()
+    )
+}
+
 /// Checks the directory of the keystores to split, and fails if they are key shares of a cluster.
 ///
 /// Returns warnings about keystores that are left out. With `is_never_signed`, also warns about files that look like slashing protection.
@@ -56,11 +64,7 @@ pub(super) fn examine_directory(
     for path in entries.iter().filter(|path| !paths_to_split.contains(path.as_path())) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         if name.ends_with(".json") && may_hold_other_key(path, &keys) {
-            // This keystore was skipped because of its file name or location, so its key will not be split.
-            warnings.push(format!(
-                "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
-                path.display()
-            ));
+            warnings.push(not_split_warning(path));
         } else if name.ends_with(".json") && is_keystore(path) {
             // This keystore is a duplicate. Its key was loaded from another file, and will be split.
             warnings.push(format!(

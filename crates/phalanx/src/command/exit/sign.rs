@@ -188,7 +188,8 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // `exit drop` deleted the file, but the node still has the signature in memory and will not save it again. So write the file here.
+    // If this exit was dropped earlier, its file is gone. The node still has the signature in memory and will not save it again, so write
+    // the file here.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         // The signature is not new to the running node, so the node might not act on it. After a restart, the node loads the exit afresh

@@ -45,16 +45,18 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         fee_recipients_as_of: change.fee_recipients_as_of,
     };
     partials::write(&path, &partial)?;
-    // Each other operator passes this file to the same command, and so signs the same registrations. The change can be applied once
-    // `threshold` operators have each written such a file.
-    terminal::say(&format!(
-        "{}: signed by {}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
-         of {} operators make the change complete: `phalanx fee-recipient apply`",
-        path.display(),
-        OperatorName::of_share(index.number()),
-        lock.definition.threshold
-    ))?;
+    let operator = OperatorName::of_share(index.number());
+    terminal::say(&format!("{}: signed by {operator}\n{}", path.display(), next_steps(&lock)))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the next steps: the other operators sign with this file, and the change is applied once a threshold of them have signed.
+fn next_steps(lock: &Lock) -> String {
+    format!(
+        "The other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files of {} operators make the change \
+         complete: `phalanx fee-recipient apply`",
+        lock.definition.threshold
+    )
 }
 
 /// Reads the change to sign from another operator's file of partial registrations.
@@ -80,8 +82,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
 
 /// Shows the changes, and asks for confirmation where that is needed. `--yes` always skips the question.
 ///
-/// On a terminal, every change needs confirmation. In a script, only a return to a former fee recipient does, so the script must pass
-/// `--yes` for it.
+/// On a terminal, every change needs confirmation. Without a terminal, only switching back to a former fee recipient needs confirmation,
+/// given with `--yes`.
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

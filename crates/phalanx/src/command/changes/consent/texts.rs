@@ -13,6 +13,19 @@ use crate::command::changes::pending_changes::PendingChanges;
 use crate::command::changes::screen;
 use crate::command::exit;
 
+pub(super) const NO_SAVED_BEACON_NODE: &str =
+    "no start of the node is saved, so name its beacon node with --beacon-node";
+
+pub(super) const NODE_WILL_STOP: &str =
+    "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more.";
+
+pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "A validator client or a remote signer needs the new keystores then: the node's \
+    log says where they are.\nA new backup is due as soon as the ceremony is over.";
+
+pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exits do not carry over to the lower threshold: whoever still wants an exit \
+    signs it after the switch. A node of release 0.3.0 or older does carry them over, so its operator first runs \
+    `phalanx exit drop --all`.";
+
 /// Returns a warning for each leaving operator who holds *exit files*. An exit file is a fully signed exit, which its holder can publish at
 /// any time.
 pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
@@ -76,8 +89,7 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
 
 /// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
 ///
-/// An intruder could craft another suggestion with the same short ID. With `--yes` nobody reviews the suggestion, so the message gives a
-/// longer ID for that case.
+/// The message also gives a longer ID to use with `--yes`, which skips the review: a short ID could match a forged suggestion.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
@@ -102,9 +114,9 @@ pub(in crate::command::changes) fn describe_next_steps(
     } else {
         "Ask them to type this"
     };
+    let longer_id = &id.hex()[..SAFE_DIGITS];
     format!(
         "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}\n\
-         With --yes, name it by these digits: {}",
-        &id.hex()[..SAFE_DIGITS]
+         With --yes, name it by these digits: {longer_id}"
     )
 }
