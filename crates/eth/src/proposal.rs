@@ -1,17 +1,19 @@
 //! A block to be signed, of any fork and preset.
 
 mod blinding;
+mod blobs;
 mod envelope;
 mod layout;
 mod payload;
 
 use std::fmt;
-use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::blinding::EnvelopeSummary;
+pub(crate) use self::blobs::{BLOB_BYTES, MAX_BLOBS, split_off_blobs};
 use self::layout::Layout;
 pub use self::payload::{OwnPayload, PayloadSignature, SignedOwnPayload};
 use crate::fork::BlockForm;
@@ -30,7 +32,7 @@ use crate::{
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
-    ssz: Arc<[u8]>,
+    ssz: Bytes,
     parts: ProposalParts,
     block_root: Root,
     is_payload_held: bool,
@@ -109,6 +111,14 @@ pub trait ProposalContainer: Container + Serialize + DeserializeOwned {
 
     /// The fields that the program reads before it signs.
     fn parts(&self) -> ProposalParts;
+
+    /// Checks the container's SSZ, and returns the same fields as [`ProposalContainer::parts`].
+    ///
+    /// # Errors
+    /// The bytes are invalid.
+    fn parts_of_ssz(ssz: &[u8]) -> Result<ProposalParts, DecodeError> {
+        Ok(Self::from_ssz(ssz)?.parts())
+    }
 }
 
 /// The container type of a proposal's bytes.
@@ -144,8 +154,21 @@ impl Proposal {
     /// # Errors
     /// The bytes are invalid, or this version of the program lacks the fork's blocks.
     pub fn from_ssz(preset: Preset, fork: Fork, blinded: bool, ssz: &[u8]) -> Result<Proposal, DecodeError> {
+        Proposal::from_shared_ssz(preset, fork, blinded, Bytes::copy_from_slice(ssz))
+    }
+
+    /// Does the same as [`Proposal::from_ssz`], but keeps the given bytes instead of a copy.
+    ///
+    /// # Errors
+    /// The bytes are invalid, or this version of the program lacks the fork's blocks.
+    pub fn from_shared_ssz(
+        preset: Preset,
+        fork: Fork,
+        blinded: bool,
+        ssz: Bytes,
+    ) -> Result<Proposal, DecodeError> {
         let form = Form { preset, fork, blinded };
-        let parts = (Layout::find(form)?.decode)(ssz)?;
+        let parts = (Layout::find(form)?.decode)(&ssz)?;
         Ok(Proposal::sound(form, ssz, parts))
     }
 
@@ -319,7 +342,7 @@ impl Proposal {
         self.parts.own_payload_root.is_some() && !self.is_payload_held
     }
 
-    fn sound(form: Form, ssz: impl Into<Arc<[u8]>>, parts: ProposalParts) -> Proposal {
+    fn sound(form: Form, ssz: impl Into<Bytes>, parts: ProposalParts) -> Proposal {
         Proposal { form, ssz: ssz.into(), block_root: parts.header.root(), parts, is_payload_held: false }
     }
 
@@ -343,7 +366,7 @@ impl SignedProposal {
         let form = Form { preset, fork, blinded }.signed();
         Layout::find(form)?;
         let (unsigned, signature) = envelope::open(form.blinded, ssz)?;
-        Ok(Proposal::from_ssz(preset, fork, form.blinded, &unsigned)?.sign(signature))
+        Ok(Proposal::from_shared_ssz(preset, fork, form.blinded, unsigned.into())?.sign(signature))
     }
 
     /// Decodes the Beacon API's JSON of the same containers.

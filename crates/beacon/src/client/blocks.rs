@@ -166,7 +166,7 @@ fn from_ssz(
     let blinded = is_blinded(flag(PAYLOAD_BLINDED)?, flag(PAYLOAD_INCLUDED)?);
     let blinded = blinded.ok_or_else(|| missing(PAYLOAD_BLINDED))?;
     Ok(ProducedBlock {
-        proposal: Proposal::from_ssz(preset, fork, blinded, &answer.body).map_err(malformed)?,
+        proposal: Proposal::from_shared_ssz(preset, fork, blinded, answer.body.clone()).map_err(malformed)?,
         payload_value_wei: read::header(answer, PAYLOAD_VALUE).and_then(|value| value.parse().ok()),
         block_value_wei: read::header(answer, BLOCK_VALUE).and_then(|value| value.parse().ok()),
     })

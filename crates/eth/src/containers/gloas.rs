@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::operations::{ConsolidationRequest, DepositRequest, Withdrawal, WithdrawalRequest};
 use crate::collection::{ByteList, ByteVector, List, ProgressiveBytes, ProgressiveList};
 use crate::primitives::quoted_u64;
+use crate::proposal::{BLOB_BYTES, MAX_BLOBS};
 use crate::{
     Address, AttestationData, BeaconBlockHeader, Container, Hash32, KzgCommitment, KzgProof, PublicKeyBytes,
     Root, SignatureBytes, Slot, Uint256, ValidatorIndex,
@@ -18,7 +19,7 @@ pub const SELF_BUILD: u64 = u64::MAX;
 /// Proofs for the cells of a block's blobs; `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type CellProofs = List<KzgProof, 33_554_432>;
 /// A block's blobs, each of `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
-pub type Blobs = List<ByteVector<131_072>, 4096>;
+pub type Blobs = List<ByteVector<BLOB_BYTES>, MAX_BLOBS>;
 
 /// A vote with the validators listed.
 #[derive(

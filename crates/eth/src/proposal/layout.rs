@@ -47,7 +47,7 @@ impl Layout {
 
     fn of<C: ProposalContainer>() -> Layout {
         Layout {
-            decode: |ssz| Ok(C::from_ssz(ssz)?.parts()),
+            decode: C::parts_of_ssz,
             from_json: |json| {
                 let container: C = serde_json::from_slice(json)?;
                 Ok((container.to_ssz(), container.parts()))

@@ -11,18 +11,18 @@ use crate::collection::{ByteVector, List};
 use crate::containers::operations::{
     Deposit, Eth1Data, ExecutionRequests, ProposerSlashing, SignedBlsToExecutionChange,
 };
-use crate::proposal::{ProposalContainer, ProposalParts, blobs_fit};
+use crate::proposal::{BLOB_BYTES, MAX_BLOBS, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
 use crate::{
-    BeaconBlockHeader, Container, Fork, Graffiti, KzgCommitment, KzgProof, Preset, Root, SignatureBytes,
-    SignedVoluntaryExit, Slot, ValidatorIndex,
+    BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, KzgCommitment, KzgProof, Preset, Root,
+    SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
 };
 
 /// The commitments to a block's blobs; `MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type BlobKzgCommitments = List<KzgCommitment, 4096>;
 /// A blob; `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
-pub type Blob = ByteVector<131_072>;
+pub type Blob = ByteVector<BLOB_BYTES>;
 /// A block's blobs.
-pub type Blobs = List<Blob, 4096>;
+pub type Blobs = List<Blob, MAX_BLOBS>;
 
 /// A block's content, with the whole payload.
 #[derive(
@@ -218,8 +218,20 @@ impl ProposalContainer for BlockContents {
     const BLINDED: bool = false;
 
     fn parts(&self) -> ProposalParts {
+        self.parts_with_blobs(self.blobs.len())
+    }
+
+    fn parts_of_ssz(ssz: &[u8]) -> Result<ProposalParts, DecodeError> {
+        let (without_blobs, blobs) = split_off_blobs::<3>(ssz);
+        Ok(BlockContents::from_ssz(without_blobs)?.parts_with_blobs(blobs))
+    }
+}
+
+impl BlockContents {
+    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
-        let blobs_fit = blobs_fit(commitments, self.blobs.len(), self.kzg_proofs.len(), 1);
+        let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), 1);
         ProposalParts { blobs_fit, ..self.block.parts() }
     }
 }

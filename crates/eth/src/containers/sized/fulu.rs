@@ -9,8 +9,8 @@ pub use super::electra::{
 };
 use super::preset::PRESET;
 use crate::collection::List;
-use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit};
-use crate::{Fork, KzgProof, Preset};
+use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
+use crate::{Container, DecodeError, Fork, KzgProof, Preset};
 
 /// Proofs for the cells of a block's blobs; `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type CellProofs = List<KzgProof, 33_554_432>;
@@ -48,8 +48,20 @@ impl ProposalContainer for BlockContents {
     const BLINDED: bool = false;
 
     fn parts(&self) -> ProposalParts {
+        self.parts_with_blobs(self.blobs.len())
+    }
+
+    fn parts_of_ssz(ssz: &[u8]) -> Result<ProposalParts, DecodeError> {
+        let (without_blobs, blobs) = split_off_blobs::<3>(ssz);
+        Ok(BlockContents::from_ssz(without_blobs)?.parts_with_blobs(blobs))
+    }
+}
+
+impl BlockContents {
+    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
-        let blobs_fit = blobs_fit(commitments, self.blobs.len(), self.kzg_proofs.len(), CELLS_PER_BLOB);
+        let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), CELLS_PER_BLOB);
         ProposalParts { blobs_fit, ..self.block.parts() }
     }
 }

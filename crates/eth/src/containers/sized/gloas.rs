@@ -14,10 +14,10 @@ use crate::containers::gloas::{
     SignedExecutionPayloadBid,
 };
 use crate::containers::operations::{Deposit, Eth1Data, ProposerSlashing, SignedBlsToExecutionChange};
-use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit};
+use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
 use crate::{
-    AttestationData, BeaconBlockHeader, Container, Fork, Graffiti, PayloadAttestationData, Preset, Root,
-    SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
+    AttestationData, BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, PayloadAttestationData,
+    Preset, Root, SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
 };
 
 /// The same vote of validators of one or more committees.
@@ -189,16 +189,28 @@ impl ProposalContainer for BlockContents {
     const BLINDED: bool = false;
 
     fn parts(&self) -> ProposalParts {
+        self.parts_with_blobs(self.blobs.len())
+    }
+
+    fn parts_of_ssz(ssz: &[u8]) -> Result<ProposalParts, DecodeError> {
+        let (without_blobs, blobs) = split_off_blobs::<4>(ssz);
+        Ok(BlockContents::from_ssz(without_blobs)?.parts_with_blobs(blobs))
+    }
+}
+
+impl BlockContents {
+    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let block = self.block.parts();
         let bid = &self.block.body.signed_execution_payload_bid.message;
         let envelope = &self.execution_payload_envelope;
         let is_own = bid.builder_index == SELF_BUILD && envelope.is_promised_by(bid, &block.header);
-        let (blobs, proofs) = (self.blobs.len(), self.kzg_proofs.len());
+        let proofs = self.kzg_proofs.len();
         let lacks_blobs = blobs != bid.blob_kzg_commitments.len();
         ProposalParts {
             fee_recipient: envelope.payload.fee_recipient,
             // The blobs may stay with the node whose beacon node built them.
-            has_payload: is_own && (!lacks_blobs || self.blobs.is_empty()),
+            has_payload: is_own && (!lacks_blobs || blobs == 0),
             lacks_blobs,
             own_payload_root: Some(envelope.root()),
             blobs_fit: (lacks_blobs && blobs == 0)
