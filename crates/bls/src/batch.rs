@@ -38,7 +38,7 @@ pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signatur
     results.into_iter().map(|result| result.map(|(signature, _)| signature)).collect()
 }
 
-/// Works like [`verify_batch`], but also returns each valid claim's root hashed to the curve. A later combination can reuse that point.
+/// Like [`verify_batch`], but also returns the hash-to-curve point of each valid claim's root, for reuse when the signatures are combined.
 pub fn verify_batch_with_hashes(
     claims: &[Claim<'_>],
     seed: [u8; 32],

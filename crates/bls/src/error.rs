@@ -18,7 +18,7 @@ pub enum Error {
     /// The bytes are not a public key.
     #[error("public key {0}: check the file or message it came from")]
     PublicKey(Defect),
-    /// The bytes are not a valid signature. The [`Defect`] says what is wrong with them, and completes the message's first words.
+    /// The bytes are not a valid signature. The [`Defect`] says why.
     #[error("signature {0}: its sender is at fault")]
     Signature(Defect),
     /// A threshold outside 1 ≤ threshold ≤ shares.

@@ -89,7 +89,7 @@ impl PartialSignature {
         PartialSignature { share, point: signature.0 }
     }
 
-    /// Returns the share that claims to have made this signature.
+    /// Returns the index of the share that supposedly made this signature (not verified).
     pub fn share(&self) -> ShareIndex {
         self.share
     }

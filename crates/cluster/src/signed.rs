@@ -25,8 +25,8 @@ pub enum Signed {
     },
     /// A block.
     Block(Arc<Proposal>),
-    /// A block of which a peer has sent only the root. No signer signs this variant. The node takes the block to publish from the consensus
-    /// decision.
+    /// A block root that a peer sent without the block. This variant is never signed. To publish, the node gets the full block from the
+    /// consensus decision.
     BlockRoot {
         /// The block's slot. The slot only selects the fork of the signing domain, so the signature does not prove the slot.
         slot: Slot,

@@ -128,8 +128,8 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
     restrict_file_access(&places)?;
-    // `readable` may include paths in `/proc`. The kernel may discard an unused `/proc` entry, and the entry's Landlock rule with it.
-    // Keeping the descriptors open prevents that.
+    // If the kernel evicts an unused `/proc` entry, its Landlock rule is lost. `readable` can contain such paths, so keep the descriptors
+    // open.
     std::mem::forget(places);
     filter::apply()
 }

@@ -11,7 +11,7 @@ pub enum Right {
     Delete,
     /// Create the file and open it for appending, but never read it.
     Append,
-    /// Read, create, change and delete the file, and rename it to another path with this right.
+    /// Read, create, change and delete the file. Also rename it, if the new path has the `Write` right too.
     Write,
     /// Connect to the local socket.
     Connect,

@@ -124,7 +124,7 @@ impl CeremonyJournal {
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            // A gap and a failed decryption get the same error, so the message has advice for both.
+            // A missing journal entry and a failed decryption get the same error, so the message has advice for both.
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,

@@ -124,7 +124,7 @@ pub enum Error {
         /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
-    /// The ledger records the signatures of another cluster lock's key shares, which expire. The new shares need a separate ledger.
+    /// The ledger belongs to the expiring key shares of another lock. This lock's shares need their own ledger.
     #[error(
         "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
          new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()

@@ -39,7 +39,7 @@ impl CustodyHandle {
     /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
     /// refused.
     pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<OwnSignature, SignerError>> {
-        // Every result starts as `NoShare`, and the steps below overwrite it. So a missing answer is also reported as `NoShare`.
+        // Every result starts as `NoShare`, and stays so unless a step below overwrites it.
         let mut results: Vec<_> =
             messages.iter().map(|(key, _)| Err(SignerError::NoShare { key: *key })).collect();
         let Some(spec) = self.spec.get() else { return results };

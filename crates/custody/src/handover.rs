@@ -28,7 +28,7 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
-    /// The old shares may have signed up to this epoch.
+    /// The old shares have signed nothing after this epoch.
     SignedUpTo(Epoch),
     /// The command has succeeded, and any change is on disk.
     Done,
@@ -52,7 +52,7 @@ pub fn execute<S: Store>(
     Ok(match command {
         // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
-        // A promise exists, so this returns the refusal.
+        // The ledger has already promised a handover, so `require_no_promise` refuses the command.
         Command::SignedUpTo if ledger.handover().is_some() => require_no_promise(ledger),
         // The shares may still sign in the current epoch, so never report an earlier epoch.
         Command::SignedUpTo => {

@@ -22,7 +22,7 @@ impl KeyCeremony {
     /// Begins a ceremony, or reopens it from its journal. Also returns the recorded entries, whose inputs the caller must replay with
     /// [`step`](KeyCeremony::step).
     ///
-    /// The journal's first entry is the ceremony's seed. `None` means that this entry has the wrong length, so the ceremony cannot resume.
+    /// Returns `None` if the journal's first entry, the seed, has the wrong length. The ceremony then cannot resume.
     ///
     /// # Errors
     /// The journal belongs to another ceremony or node, cannot be decrypted, or is in use. Also fails if the disk fails.

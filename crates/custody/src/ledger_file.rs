@@ -139,7 +139,7 @@ impl SqliteStore {
         &self.added
     }
 
-    /// Returns the hash of the cluster lock that used the ledger before this opening, if the lock has changed.
+    /// If opening the ledger moved it to a new cluster lock, returns the previous lock's hash.
     pub fn previous_lock(&self) -> Option<Root> {
         self.previous_lock
     }

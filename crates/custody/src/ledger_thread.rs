@@ -61,7 +61,7 @@ where
             }
             let began = Instant::now();
             state.serve(message);
-            // Time every kind of message, because checks and permits have to wait behind all of them.
+            // Measure how long each message takes, whatever its kind: any slow message delays the permits queued behind it.
             if began.elapsed() >= SLOW {
                 tracing::warn!(
                     topic = "ledger",
@@ -216,11 +216,12 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Save the lagging validators in `unreported` first: a failed write may still reach the disk, and a retry would no longer see them.
+        // Save the lagging validators in `unreported` before writing. A failed write can still reach the disk; a retry would then find them
+        // up to date and never report them.
         let certainly_behind = ledger.lacking(&seen);
         insert_or_replace(&mut self.unreported, certainly_behind);
-        // `reconcile` writes the marks, and returns the validators that are certainly or possibly behind. The certain ones were added
-        // above.
+        // `reconcile` stores the watermarks from `seen`, and returns the validators that are certainly or possibly behind. Those certainly
+        // behind are already in `unreported`.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_certain());
         self.unreported.extend(possibly_behind);
@@ -249,7 +250,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         // The ledger stores an expiry as a `Handover`.
         let expiry = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
         self.expiry = Some(expiry);
-        // A failed write is safe: it closes the ledger, and `restore` records the last epoch before the ledger is used again.
+        // A failed write is safe: it closes the ledger, and `restore` writes the shares' last allowed epoch before the ledger is used
+        // again.
         if let Some(ledger) = &mut self.ledger
             && let Err(error) = ledger.expire(expiry)
         {
@@ -275,7 +277,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Opens the ledger's file again, and restores what this process knows.
+    /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
         // Keep the original `inherited` (what earlier processes signed). Reopening would add this process's signatures to it, and so hide

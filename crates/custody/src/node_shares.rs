@@ -101,8 +101,8 @@ impl NodeShares {
     /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
     /// parsed appendix.
     ///
-    /// The caller must never see the secret keys, so the appendix is never returned as raw bytes. If `share_count` is too low, the appendix
-    /// begins with the remaining keys. In that case it is not valid JSON, and the result is `None`.
+    /// The appendix is returned only as parsed JSON. Raw bytes would leak secret keys if `share_count` were too low, because the extra keys
+    /// would count as appendix. Parsing fails in that case, and the result is `None`.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

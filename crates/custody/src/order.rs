@@ -113,7 +113,7 @@ impl OrderedMessage {
 /// Everything that a key share signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// An unsigned message that a running node may be asked to sign, including an exit. [`Signed`] means "what gets signed".
+    /// A duty message or an exit for a running node to sign. Despite its name, [`Signed`] holds no signature.
     Duty(Signed),
     /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
     /// root.

@@ -1,5 +1,5 @@
-//! [`SigningPermit`], which signing requires. A plain [`Permit`] is only a ledger's verdict, and may come from an in-memory ledger. For key
-//! shares, only a ledger file grants a [`SigningPermit`].
+//! Nothing is signed without a [`SigningPermit`]. For key shares, only a ledger on disk grants one. A plain [`Permit`] is not enough,
+//! because it may come from an in-memory ledger.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Refusal, Request, Store};
@@ -54,7 +54,7 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // Permit every validator whose item the ledger has already recorded.
+        // Permit every validator for which the ledger has already recorded the requested message.
         let recorded = ledger.permit_again(request)?;
         // No further filter is needed, because this store's records are durable.
         let may_sign = |_: &GroupKey| true;

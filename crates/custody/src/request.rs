@@ -1,5 +1,5 @@
-//! The requests to [`Custody`](crate::Custody), which holds a node's key shares and its ledger, and the answers. Both are plain data, so
-//! they can be sent to another process.
+//! The requests and answers of [`Custody`](crate::Custody), which holds a node's key shares and its ledger. They are plain data, so they
+//! can be sent to another process.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub enum Answer {
     Done,
 }
 
-/// The items that may be signed, and the validators that may not sign.
+/// The granted items, and the refused validators with the reason for each.
 pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Refusal)>);
 
 /// A message to sign, reduced to the few fields that determine its signing root. The holder of the key shares computes that root itself,

@@ -34,8 +34,8 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
     ///
     /// # Errors
-    /// Fails if a keystore cannot be opened. Also fails if a share is missing while the directory has a keystore that the lock does not
-    /// list.
+    /// Fails if a keystore cannot be opened. Also fails if a share is missing and the directory has a keystore that is not in the lock,
+    /// which suggests that the keystores belong to another lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;

@@ -130,9 +130,8 @@ impl Announcements {
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // One of these signatures is ours. But we may have made it in an earlier attempt at the ceremony, before this node lost its
-        // journal. The peer could then have two endorsed announcements on this topic. So require that we have endorsed this digest in the
-        // current attempt.
+        // The announcement carries our endorsement, but that could be from an earlier attempt whose journal we lost. The sender could then
+        // have two endorsed announcements on this topic. So require that we endorsed this digest in the current attempt.
         let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
         if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));

@@ -84,9 +84,8 @@ pub enum Cause {
     /// A message without a valid signature by the operator's key for the ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
-    /// The operator has sent a message that it may not send. The name and the error text describe the usual case: the message claims a
-    /// different sender, or names an operator that does not take part. This cause also covers a message that the operator's role does not
-    /// allow, and a surplus message.
+    /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
+    /// Also covers a message that the operator's role forbids, and more messages than expected.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.

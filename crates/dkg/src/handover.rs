@@ -137,7 +137,7 @@ impl HandoverAgreement {
     /// Returns the failure for a handover that comes too late: the old shares have already signed in the epoch `signed`, which is after the
     /// agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
-        // The ledger can only refuse a last epoch that has been agreed. The fallback to epoch 0 is therefore never used.
+        // The ledger is asked to accept the last epoch only after that epoch is agreed, so the fallback to 0 is never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
@@ -150,11 +150,10 @@ impl HandoverAgreement {
     }
 }
 
-/// Hashes the ceremony's session together with the reporting operator.
+/// Hashes the session together with the reporting operator, because an endorsed report does not name its sender.
 ///
-/// An endorsed announcement does not name its sender. Without this hash, a liar could copy an honest operator's report with all its
-/// endorsements, and present the copy to some peers as its own. The liar could send a different report to the other peers. The peers would
-/// then compute different last epochs.
+/// Otherwise a liar could send some peers a copy of an honest operator's endorsed report under the liar's name, and send the others a
+/// different report. The peers would compute different last epochs.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

@@ -108,8 +108,8 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Handles a peer's message. An announced public key share is recorded at once. Any other message goes to the instance of its
-    /// validator, or is queued until all ephemeral keys are known.
+    /// Handles a peer's message. An announced public key share is recorded at once. Any other message is queued until all ephemeral keys
+    /// are known, and then goes to its validator's DKG instance.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -145,8 +145,8 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // Do not drop an excess message and rely on a resend: the journal records only the first copy, so a replay after a crash would drop
-        // it again and never see the resend.
+        // Fail on an excess message instead of dropping it. A resend would not help: the journal skips duplicates, so a replay after a
+        // crash would see only the copy that was dropped.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
             // `OperatorIndex` is the cause for any unexpected message.
@@ -247,7 +247,7 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        // Our secret is generated together with our public key, which is among `keys`.
+        // `keys` contains our public key, so our secret key exists too.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
         // Handle the messages that were queued while a key was missing.
@@ -275,7 +275,7 @@ impl Pedersen {
             if has_announced_all {
                 continue;
             }
-            // A key is missing or wrong. If a peer that gets a share has sent the whole batch, the key is wrong.
+            // The peer's key is missing or wrong. It is wrong if the peer is due a share and has already announced all keys of this batch.
             let has_announced_enough = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_announced_enough && gets_share {
@@ -298,8 +298,8 @@ impl Pedersen {
         let Some(share) = plan.share_of(peer) else {
             // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
             let has_arrived = announced.empty_count > position;
-            // A Charon node gets confused if our deals for the next validator overtake that announcement. So wait for the announcement,
-            // unless all nodes run Phalanx.
+            // Charon gets confused if our deals for the next validator arrive before the peer's announcement for this validator. Wait for
+            // it, unless all nodes run Phalanx.
             return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {

@@ -179,7 +179,8 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // `decode_set` interpolates each remaining signature from the quorum's and compares the bytes, which is faster than decompressing.
+        // For signers outside the quorum, `decode_set` computes the expected signature from the quorum's signatures and compares the bytes.
+        // That is faster than decompressing.
         let quorum_partials = Some(partials.as_slice());
         let other_results: Vec<_> = others
             .into_iter()
@@ -215,7 +216,8 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
-    // The range ends at our own share number. If too few shares come before ours, the range is 1 to the threshold instead.
+    // Use `threshold` consecutive shares that include ours: those ending at our share number, or the first `threshold` if our number is
+    // lower.
     let last = own_share.number().max(plan.threshold());
     let first = last - plan.threshold() + 1;
     (first..=last).contains(&their_share.number())
@@ -236,13 +238,10 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
     (messages, signatures)
 }
 
-/// Decodes an operator's partial signatures, and returns them in the order of `keys`.
+/// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails on other validators or an invalid point.
 ///
-/// Fails if the set names other validators or has an invalid point.
-///
-/// `known_partials` enables a shortcut. It has one list per validator, with the decoded signatures of `threshold` other operators. The
-/// signatures of `from` are then interpolated from those lists, and compared with the bytes in `set`. That is faster than decompressing the
-/// bytes.
+/// If `known_partials` is given (per validator, the signatures of `threshold` other operators), interpolates the expected signatures and
+/// compares their bytes with `set`, which is faster than decompressing.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

@@ -86,7 +86,7 @@ pub(crate) fn tasks(
         ),
         ("the task that follows suggested changes", opened_recovery.clone().then(follow_suggestions).boxed()),
         (
-            // This task exchanges proofs that a lock was replaced, and encrypted backups of key shares.
+            // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
             //
             // If `recovery::run` returns (network setup failed), stay pending: the node stops when any task ends.
             PROOF_AND_BACKUP_EXCHANGE_TASK,
@@ -161,7 +161,7 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // Record who has received signed exits before `sweep` deletes the suggestions that say so.
+        // `sweep` deletes old suggestions, so first record who has received signed exits through them.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -192,8 +192,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators hold signed exits. The signatures never expire, so the record must outlive the board (the list of suggested
-    /// changes), which is deleted at the next lock.
+    /// Records which operators hold signed exits. Exit signatures never expire, so the record is kept apart from the board (the list of
+    /// suggested changes), which is deleted when the node switches locks.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
@@ -248,7 +248,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Begins the suggestion's ceremony, unless the node runs in its sandbox.
+    /// Begins the suggestion's ceremony. A sandboxed node must first restart unconfined, because a ceremony needs the key shares.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
         let is_unconfined = self.recovery.context.unconfined_reason.is_some();
@@ -273,7 +273,7 @@ impl Changes<'_> {
         }
     }
 
-    /// Reports on the board that this node has the new lock, if it has that lock and has not reported so yet.
+    /// Once this node has the new lock, reports that on the board. Does nothing if already reported.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let board = &self.stored.board;
         let Some(entry) = board.entry(id) else { return Ok(()) };
@@ -293,8 +293,7 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // It takes enough operators' reports to prove a change. If many operators leave, the remaining ones are too few. So a leaving
-        // operator reports too.
+        // A change is proven only when enough operators report it. If many leave, too few remain, so leaving operators report too.
         //
         // Skip the report if the last epoch is unknown. Without that epoch, the report would wrongly say that the key shares are unchanged.
         if last_epoch.is_some() {
@@ -306,7 +305,7 @@ impl Changes<'_> {
 
     /// Tells the peers that the ceremony has failed, and deletes the ceremony's files.
     fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
-        // If the ceremony was called off, the board already shows why, and no statement of failure is needed.
+        // Report the failure only if the suggestion is still agreed. If it was called off, the board already shows why.
         let is_agreed = self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
         if is_agreed {
             let statement = self.stored.board.fail(id, now).ok();

@@ -62,7 +62,8 @@ pub(crate) struct Keeper {
     stop: CancellationToken,
     /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
     ///
-    /// The signal is withheld if another process uses the ledger, because the node will then fail to open the ledger.
+    /// `run` waits for the signal, and then calls its `prepared` callback. The signal is never sent if another process holds the ledger,
+    /// because this start is bound to fail.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -81,8 +82,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock, which can take megabytes. The reference is weak, so that the keeper does not hold that memory for itself. An
-    /// unconfined node shares this process, and keeps the lock alive. Otherwise the keeper rereads the file when a request needs it.
+    /// The cluster lock. Weak, because it can take megabytes. An unconfined node runs in this process and keeps it alive. With a confined
+    /// node, the keeper rereads the file when needed.
     lock: Weak<Lock>,
 }
 
@@ -268,9 +269,8 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // A separate file records how past changes of the cluster ended. If a change has replaced this lock, the key shares have a last
-        // epoch, which an old copy of the ledger may lack. Record that epoch before any permit is requested, so that old and new shares
-        // never sign in the same epoch.
+        // If a change has replaced this lock, the key shares have a last epoch, which an old copy of the ledger may lack. Copy it from the
+        // `ends` file into the ledger before any permit is requested, so that old and new shares never sign in the same epoch.
         let change_outcomes = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = change_outcomes.last_epoch() {
             custody.expire(last).await;
@@ -279,7 +279,7 @@ impl Keeper {
         // those files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries again.
         let _ = store::ends::note_void_for_older_releases(data, &change_outcomes);
         ChainFile::of(data).write_at_start(&chain)?;
-        // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
+        // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
         let server =
             ControlServer::start(data, lock.lock_hash, clock, custody.clone()).inspect_err(|error| {
                 tracing::warn!(
@@ -319,7 +319,7 @@ impl Keeper {
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
-        // Also compare with the open ledger's clock, because the stored chain file may have been deleted while the node runs.
+        // The stored chain file may have been deleted since the start. So also check the given chain against the open ledger's clock.
         if let Some((_custody, ledger_clock)) = self.opened.get()
             && *ledger_clock != EpochClock::of(&chain.spec)
         {
@@ -352,7 +352,8 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // Assume that a peer already holds a parcel, since we cannot know. That gives the widest set of allowed recovery keys.
+        // The keeper cannot know whether a peer holds a parcel. Assume that one does, so that no recovery key that the node could rightly
+        // request is refused.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -423,7 +424,7 @@ pub(crate) fn read_files(
             ledger_setup::declare_after_charon(&config.data)?;
             ledger_setup::require(&config.data)?;
         }
-        // A trial must not write the declaration, so skip `require`, which would fail without it.
+        // A dry run does not declare that a new ledger may be created. So skip `require`, which needs that declaration.
         (true, true) => {}
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);

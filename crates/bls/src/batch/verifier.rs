@@ -104,7 +104,7 @@ impl<'a> Verifier<'a> {
             // `mix` multiplies each signature by a random factor, and adds the products. It also does the subgroup check.
             let factors = coefficients.factors(entries.len());
             let signature_sum = mix(&signatures(entries), &factors)?;
-            // Each key must be multiplied by the same factor, but `verify_mixture` takes only unsigned factors. So use (-k)·P = k·(-P).
+            // Each key needs the same factor as its signature, but `verify_mixture` takes only unsigned factors. So use (-k)·P = k·(-P).
             let (adjusted_entries, magnitudes) = move_signs_to_keys(entries, &factors);
             return Some(self.verify_mixture(&signature_sum, &adjusted_entries, &magnitudes, Factor::BITS));
         }

@@ -47,7 +47,7 @@ impl Combination<'_> {
             }
         }
 
-        // In the other tasks, only a pairing check can tell which suspects are invalid.
+        // For the tasks that are still unsettled, only a pairing check can tell which suspects are invalid.
         self.verify_suspects(&unsettled);
     }
 

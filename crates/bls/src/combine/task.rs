@@ -56,7 +56,7 @@ impl<'a> Task<'a> {
         self.shares_where(|other| other == status)
     }
 
-    /// Interpolates the validator's signature from the quorum's partial signatures. Each share must have a partial signature with `status`.
+    /// Interpolates the validator's signature. Each quorum member must have a partial signature whose status is `status`.
     pub(super) fn interpolate(&self, quorum: &Quorum, status: PartialStatus) -> blst_p2 {
         quorum.lagrange.interpolate::<G2>(&self.points(&quorum.shares, status))
     }

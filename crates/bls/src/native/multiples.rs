@@ -82,8 +82,8 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The x-difference gets inverted, so it must not be zero. Before the last place it is zero only if sum and term are both
-                // the identity; use a dummy sum then.
+                // The x-difference is inverted, so it must not be zero. At all digit positions but the last, it is zero only if sum and
+                // term are both the identity. In that case, use a dummy sum.
                 let are_both_identities = digits_or[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);

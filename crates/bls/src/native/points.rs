@@ -192,8 +192,7 @@ impl Curve for G2 {
 /// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. In a cluster of four, 3 is the only
 /// denominator that interpolation has to divide by.
 ///
-/// The curve's parameter is negative, and z is its absolute value, [`Z`]. So the endomorphism ψ multiplies a point by −z, and does so
-/// cheaply.
+/// The endomorphism ψ cheaply multiplies a point by the curve's parameter, which is −z (see [`Z`]).
 ///
 /// 1. ψ² multiplies by z², and ψ³ by −z³. So ψ² + ψ³ multiplies by z² − z³.
 /// 2. The group order is r = z⁴ − z² + 1. So (z + 1)·(z² − z³) = 1 − r, which is 1 modulo r.
@@ -235,7 +234,7 @@ fn psi(point: &blst_p2) -> blst_p2 {
         let points = G2::to_affine(&[sample, G2::multiply(&sample, &Scalar::from_u64(Z))]);
         let original = points[0];
         let image = G2::negate(&points[1]);
-        // Each constant is the image's coordinate divided by the conjugate of the original coordinate.
+        // The endomorphism maps (x, y) to (x', y') = (c_x * conj(x), c_y * conj(y)). So c_x = x' / conj(x), and likewise c_y.
         let constant =
             |to: &blst_fp2, from: &blst_fp2| field::multiply(to, &field::invert(&field::conjugate(from)));
         [constant(&image.x, &original.x), constant(&image.y, &original.y)]

@@ -1,7 +1,7 @@
 //! The seccomp filter: the system calls that a confined process may make. All other calls go to the signal handler.
 //!
-//! Before Linux 7.1, Landlock cannot restrict some operations, so the filter forbids them: truncation by name, changes of mode and owner,
-//! Unix sockets with an address, and signals. The filter also forbids starting processes, and every call that a node does not need.
+//! Before Linux 7.1, Landlock cannot restrict all of these operations, so the filter forbids them: `truncate`, `chmod`, `chown`, using
+//! named Unix sockets, and sending signals. The filter also forbids starting processes, and every call that a node does not need.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -71,12 +71,13 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // Allow `connect` only for addresses as short as an IP address. Libraries use a full `sockaddr_un`, so their Unix connects go to
-        // the broker. A short Unix address is harmless: every Unix socket this process can get is already connected.
+        // Allow `connect` only if the address is no longer than an IP socket address. Libraries pass a whole `sockaddr_un`, which is
+        // longer, so the call traps and goes to the broker. A short Unix address passes, but is harmless: all Unix sockets of this process
+        // are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
-        // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level,
+        // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
-        // and allow any other option.
+        // Allow `setsockopt` for any option not in `FILTER_OPTIONS`.
         (SYS_setsockopt, FILTER_OPTIONS.map(|option| (2, Ne, option)).into()),
         // Allow only stream pairs, because a datagram socket could send to any address.
         (SYS_socketpair, vec![(0, Eq, AF_UNIX), (1, MaskedEq(SOCKET_TYPE_MASK), SOCK_STREAM)]),
@@ -118,7 +119,7 @@ pub(super) fn apply() -> io::Result<()> {
     install(rules, SeccompAction::Trap, SeccompAction::Allow)
 }
 
-/// Tests whether seccomp is available, by installing a filter that allows everything on this thread.
+/// Tests whether seccomp is available, by installing an allow-all filter on this thread.
 pub(super) fn try_out() -> io::Result<()> {
     // `Trap` is the action for a call that matches a rule. This filter has no rules, so every call gets `Allow`.
     install(BTreeMap::new(), SeccompAction::Allow, SeccompAction::Trap)

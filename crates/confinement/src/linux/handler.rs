@@ -135,7 +135,7 @@ unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> R
     let forward = |operation, numbers: [usize; 2], paths, descriptor| {
         ask_broker(operation, numbers, paths, descriptor).map(|_| 0)
     };
-    // A call that fails the condition of its arm is refused by the last arm.
+    // If a match guard fails, the call falls through to the last arm, which refuses it.
     match (call, arguments) {
         (libc::SYS_openat, [directory, name, flags, mode]) if is_cwd(directory) => {
             open(path(name), flags, mode).map(IntoRawFd::into_raw_fd)

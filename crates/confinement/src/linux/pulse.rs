@@ -3,8 +3,8 @@
 //! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
 //! process if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! The dedicated thread must not allocate, because the allocator can be blocked while the parent is suspended. `malloc` sometimes opens a
-//! file, and has to ask the parent for it. A thread can therefore be stuck in `malloc`, holding the allocator's lock.
+//! The dedicated thread must not allocate. `malloc` sometimes opens a file, which goes through the parent. While the parent is suspended,
+//! another thread can be stuck there, holding the allocator's lock.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -40,7 +40,7 @@ pub(super) fn block_pulse_signal() -> io::Result<()> {
     }
 }
 
-/// Sends a heartbeat to the child process, which shows that its parent is running.
+/// Sends a heartbeat to tell the child process that its parent is still running.
 pub fn send_pulse(child: u32) {
     // SAFETY: the call touches no memory.
     unsafe { libc::kill(child.cast_signed(), libc::SIGCONT) };

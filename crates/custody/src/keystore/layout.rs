@@ -59,7 +59,7 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
     // sign.
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
-    // Without such files, assume the directory layout of a validator client, and search the subdirectories too.
+    // If the directory itself has no keystores, assume a validator client's layout and search the subdirectories too.
     let uses_client_layout = paths.is_empty();
     let mut found = Vec::new();
     let mut broken = Vec::new();
@@ -110,7 +110,7 @@ fn read_definitions(files: &[PathBuf]) -> (BTreeMap<PublicKeyBytes, OwnPassword>
     for path in files {
         match definitions::read(path, &mut disabled) {
             Ok(passwords) => defined_passwords.extend(passwords),
-            // Only warn, because the definitions may not be needed. A keystore without a password reports its own error later.
+            // Only warn: the passwords might be found elsewhere. A keystore without a password reports its own error later.
             Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
         }
     }
@@ -154,7 +154,7 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
     Ok(files)
 }
 
-/// Whether a validator client may keep keystores in `directory`.
+/// Whether `directory` could contain a validator client's keystores.
 fn may_hold_client_keystores(root: &Path, directory: &Path) -> bool {
     // Teku loads everything below its `keys` directory, which has a sibling called `passwords`.
     let is_teku_keys =
@@ -233,7 +233,7 @@ fn password_in_sibling(directory: &Path, txt_path: &Path, key: Option<PublicKeyB
     if let Some(key) = key {
         candidates.push(parent.join("secrets").join(key.to_string()));
     }
-    // Or the password file may have the same relative path as the keystore.
+    // Also look for the password file in a sibling directory, under the keystore's relative path.
     for sibling in ["passwords", "secrets", &format!("{}-passwords", name(directory))] {
         candidates.push(parent.join(sibling).join(relative));
     }

@@ -108,7 +108,7 @@ pub fn write_directory_unless_stopped(
         let (keystore, password) = encryption.encrypt(secret).map_err(|fault| fault_of(&path, fault))?;
         write_keystore(&path, &keystore, password.as_ref(), 0o444).map(Some)
     })?;
-    // A keystore that was skipped because of the stop has `None` in place of its files.
+    // `None` marks a keystore that was skipped because writing stopped early.
     let if_complete: Option<Vec<_>> = written.into_iter().collect();
     let Some(files) = if_complete else { return Ok(false) };
     sync_all(directory, &files.concat())?;

@@ -1,5 +1,5 @@
-//! Stores the last epoch in which the key shares may sign. A key ceremony sets this epoch when it replaces the shares, which is called a
-//! *handover*. The table for the epoch exists only while an epoch is set.
+//! A *handover* is the replacement of the key shares by a ceremony. This module stores the last epoch in which the old shares may sign. Its
+//! table exists only while that epoch is set.
 
 use eth::Epoch;
 use rusqlite::Connection;
@@ -30,9 +30,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the last epoch in which the key shares may sign. The handover is stored in a one-row table, named `turn`.
-    ///
-    /// The digest is an XOR of row hashes. So the same call, `toggle`, both adds a row to the digest and removes it.
+    /// Stores or removes the handover (the last epoch in which the key shares may sign) in the one-row table `turn`. The ledger's digest is
+    /// an XOR of row hashes, so `toggle` both adds and removes a row.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

@@ -6,8 +6,8 @@
 //! 3. Justifications   An accused dealer reveals the disputed shares. A member adopts a valid revealed share.
 //!                     An invalid revealed share proves that the dealer is at fault.
 //! 4. ShareKey         Each member sends the public key of its new share.
-//!                     This exposes a dealer that sent different commitments to two members: each of the two then
-//!                     computes a different key for the other than the other announces.
+//!                     This exposes a dealer that sent different commitments to members A and B:
+//!                     the key that A computes for B differs from the key that B announces.
 //! ```
 
 use std::collections::BTreeMap;

@@ -99,7 +99,7 @@ pub enum ChangeError {
         /// The old threshold.
         needed: u8,
     },
-    /// The threshold is unsafe, or needs all operators.
+    /// The threshold is too low to be safe, or so high that every operator would have to sign.
     #[error(
         "a threshold of {threshold} does not fit {operators} operators: choose at least {minimum} and fewer than all"
     )]

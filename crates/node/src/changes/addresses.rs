@@ -23,7 +23,7 @@ const MAX_BYTES: usize = 1 << 20;
 /// Addresses by the public key of a node.
 type ByNode = BTreeMap<String, Vec<String>>;
 
-/// The content of the file of addresses, which corrects `--p2p-peers` after changes of the operators.
+/// The address file. It overrides `--p2p-peers` after operators have been added, removed or replaced.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct AddressFile {
     /// The addresses of the operators that have joined or changed their position.

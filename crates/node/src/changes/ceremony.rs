@@ -1,4 +1,4 @@
-//! Holds the ceremony of an agreed change over the node's own connections, and resumes it after a restart.
+//! Runs the ceremony for an agreed change, using the node's existing peer connections. Resumes the ceremony after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -281,10 +281,10 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Cancels `call_off` shortly before the old key shares expire, which asks the ceremony to give up.
+/// Shortly before the old key shares expire, asks the ceremony to give up by cancelling `call_off`.
 ///
-/// The ceremony ignores that request if this node has signed the new lock, because a peer may already have the complete lock. This function
-/// then logs an error once per epoch, and the operator has to act.
+/// If this node has signed the new lock, the ceremony continues, because a peer might already have the complete lock. In that case, logs an
+/// error once per epoch until the operator acts.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -369,7 +369,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // Skip the check when resuming: if it failed, the ceremony could neither finish nor be called off.
+    // Do not check readiness when resuming: a failed check would leave a ceremony that can neither finish nor be called off.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
@@ -391,8 +391,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // The keystores may have had a passphrase when the ceremony began, and have none now. The journal is then still encrypted with the
-    // configured passphrase.
+    // If the keystores' passphrase was removed during the ceremony, the journal still needs that passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed = custody::KeyCeremony::needs_passphrase(

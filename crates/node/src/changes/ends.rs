@@ -51,8 +51,8 @@ impl KnownEnds {
     /// Saves the evidence of finished changes from the `board`, which is the list of suggested changes. The board is deleted when the node
     /// restarts with the next lock, but the evidence must stay.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        // The evidence has two parts: the operators' reports that a change has finished, and the suggestions that remove operators. The
-        // removals are among the suggestions that make new shares, and `add_evidence` picks them out.
+        // The evidence consists of removal suggestions and the operators' reports of finished changes. Every removal makes new shares, so
+        // pass all suggestions that do; `add_evidence` keeps only the removals.
         let possible_removals = board.suggestions_with_new_shares().cloned().collect();
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
@@ -66,7 +66,7 @@ impl KnownEnds {
         }
     }
 
-    /// Lets `modify` change the proofs. `modify` returns whether it has changed anything, and changed proofs are written to disk.
+    /// Calls `modify` on the proofs, and writes them to disk if it returns true.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
     fn update(&self, modify: impl FnOnce(&mut Ends) -> bool) {

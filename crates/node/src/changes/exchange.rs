@@ -23,7 +23,7 @@ const SUBPROTOCOL: &str = "changes/1";
 /// The pause between two questions to a peer while neither node has new statements. These questions only make up for lost messages.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
 
-/// The pause after a question that got no answer. The peer may be starting, or run an earlier release.
+/// How long to wait before asking again a peer that did not answer. It might be starting up or running an older release.
 const UNANSWERED_PAUSE: Duration = Duration::from_secs(15);
 
 /// The shortest pause between two questions to a peer. It limits how many signatures and answers a peer can make this node process.
@@ -121,7 +121,7 @@ impl Exchange {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_asking = false;
             if answer.is_none() {
-                // The peer may only be starting, so ask again sooner than after an answer.
+                // The peer did not answer. It might still be starting up, so retry soon.
                 peer.pause = peer.pause.min(UNANSWERED_PAUSE);
             }
         }
@@ -141,10 +141,10 @@ impl Exchange {
         Ok(())
     }
 
-    /// Asks each connected peer whose pause is over for the statements that this node lacks.
+    /// Asks each connected peer for the statements that this node lacks, with a pause between two questions to the same peer.
     ///
-    /// A question also tells the peer which statements this node has, so that the peer can ask for them. To spread a new statement quickly,
-    /// this function shortens all pauses when the question changes.
+    /// A question lists this node's statements, so the peer can ask for those it lacks. When the question changes, the pauses are
+    /// shortened, so that a new statement spreads quickly.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

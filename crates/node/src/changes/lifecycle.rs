@@ -80,7 +80,8 @@ pub(super) async fn run(
             }
             () = sleep_until_wake(&context, wake) => {}
             () = jobs.finish_one() => {
-                // The job may have verified the next lock, which the next step should know before the disk is read again.
+                // The job may have verified the next lock. Update the snapshot now, so that the next step need not wait for another disk
+                // read.
                 if snapshot.disk.next.is_some() {
                     snapshot.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }

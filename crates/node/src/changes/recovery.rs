@@ -2,7 +2,7 @@
 //! things: proofs that a lock was replaced, and *parcels*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. The node also *visits* disconnected peers and removed
-//! operators: it connects briefly under a separate identity, since they may not accept it as a peer. Each exchange informs both sides,
+//! operators: it connects briefly under a separate identity, because they might reject its node key. Each exchange informs both sides,
 //! because sometimes only one side can dial the other.
 
 mod catch_up;
@@ -53,7 +53,7 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. Include peers whose key shares differ from ours (`with_meetings`), since one side needs recovery.
+    // Reuse the node's connections. `with_meetings` includes peers whose key shares differ from ours: either they or we need recovery.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };

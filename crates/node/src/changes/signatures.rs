@@ -131,7 +131,7 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
         let current = changed.or(in_lock.get(&key).copied());
         current.is_some_and(|message| message.timestamp >= new.message.timestamp)
     };
-    // The task treats this node's registrations like those that a peer has sent.
+    // Pass this node's registrations to the fee task, as if a peer had sent them.
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
     while !registrations.iter().all(is_in_effect) {
         tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;

@@ -21,15 +21,15 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 
 /// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// If the next lock fails verification, keeps the present lock. If the switch has already begun, that is impossible, so returns the error.
+/// If the next lock fails verification, keeps the present lock, or returns the error if the switch has already begun.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
-        // Start with the present lock. Its key shares can still sign exits, even if they have expired. The running node verifies the next
-        // lock again, and reports the problem.
+        // The next lock is unusable, so run on the present one, whose key shares can sign exits even after they expire. The running node
+        // checks the next lock again and reports the error.
         Err(_) => Ok(()),
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     Ok(action)
 }
 
-/// The start of a node whose key shares no process has used yet.
+/// A node's first start with key shares that have never been used.
 pub(crate) struct FirstStart {
     marker: FirstEpoch,
     shares: UnusedShares,
@@ -98,8 +98,8 @@ impl FirstStart {
         })
     }
 
-    /// Whether more than an epoch remains until the new key shares may sign, as is usual for a newcomer. There is then time for slow work
-    /// before the start.
+    /// Whether the new key shares start signing more than an epoch from now, as is usual for a newcomer. If so, the node has time for slow
+    /// work before it starts.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let left_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
@@ -148,7 +148,7 @@ impl FirstStart {
         self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // The clock was set back after `wait` had returned. To be safe, require the rollback check.
+            // The clock was set back after `wait` returned. Return `None`, so that the node runs the rollback check.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

@@ -114,7 +114,8 @@ pub(crate) async fn run(
                 _ => cannot_serve("its requests"),
             },
         };
-        // The broker and the request server also end when the child exits. Wait, because the child's exit status is the better explanation.
+        // The broker or the request server may have ended only because the child exited. Wait, so that the child's exit status is reported
+        // instead of their error.
         tokio::time::sleep(EXIT_TIMEOUT).await;
         reason
     };
@@ -200,7 +201,7 @@ impl Child {
     /// # Errors
     /// No keeper has started this process.
     pub fn begin<T: DeserializeOwned>() -> io::Result<(Child, T)> {
-        // This call fails unless standard input is a socket, which a keeper would have passed.
+        // Check that a keeper started this process: a keeper passes a socket as standard input.
         rustix::net::getsockname(io::stdin())?;
         confinement::detach(c"phalanx-node")?;
         // The keeper has connected standard input to its request socket, and standard output to its file broker.

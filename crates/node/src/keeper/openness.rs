@@ -66,14 +66,15 @@ impl UnconfinedReason {
         // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let system_obstacle = obstacle().map_err(Error::Confinement)?;
-        // Without an obstacle, only a temporary reason can prevent confinement.
+        // The system supports confinement, so only a temporary reason can prevent it.
         let Some(why) = system_obstacle else { return Ok(temporary_reason) };
-        // A node that has run confined must not silently lose its confinement, because an intruder might have caused the obstacle.
+        // If a node has run confined before, it must not fall back to running unconfined: an intruder might have made confinement fail on
+        // purpose.
         let must_be_confined = config.requires_confinement || has_run_confined(&config.data);
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // With a temporary reason, this start would be unconfined anyway. So the obstacle is no error yet.
+        // This start runs unconfined anyway, for a temporary reason. So do not fail yet if the system cannot confine the node.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -116,7 +117,7 @@ impl UnconfinedReason {
     }
 }
 
-/// Returns the error for `--require-confinement` together with a setting that prevents confinement.
+/// Returns the error that `--require-confinement` conflicts with another setting.
 fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
     Error::Setting { flag: "--require-confinement", why: format!("without it, {reason}") }
 }
@@ -127,7 +128,7 @@ impl fmt::Display for UnconfinedReason {
         match self {
             UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
             UnconfinedReason::System(why) => write!(f, ", because {why}"),
-            // The flag is needed only during a cluster change, to send the new keystores to the key manager.
+            // `--switch-keymanager-address` is needed only during a cluster change, to send the new keystores to the key manager.
             UnconfinedReason::KeyManager => f.write_str(
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),
@@ -138,8 +139,7 @@ impl fmt::Display for UnconfinedReason {
     }
 }
 
-/// Whether `path` is unsuitable for being read by two processes, the keeper and the node. That holds for anything but a regular file, and
-/// for a path that means something else in each process.
+/// Whether the keeper and the node cannot both read `path`: it is not a regular file, or it names a different file in each process.
 fn is_special_file(path: &Path) -> bool {
     let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())

@@ -1,7 +1,7 @@
 //! Decrypts the node's keystores, and finds out whether they need the passphrase.
 //!
-//! A cluster change encrypts the new keystores under the passphrase only if the present keystores need it. A configured passphrase does not
-//! prove that they do, because the operator may have re-encrypted them since the node started.
+//! A cluster change encrypts the new keystores with the passphrase only if the current ones use it. Having a passphrase configured is not
+//! enough: the operator may have re-encrypted the current keystores since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;

@@ -14,8 +14,8 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. A ceremony stores in the ledger the last epoch in
-/// which the old key shares may sign. No request can set or withdraw a ceremony's last epoch.
+/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request set or withdraw the old key
+/// shares' last epoch that a ceremony has stored in the ledger.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
@@ -57,8 +57,8 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The cluster lock and the identity key. An unconfined node passes these values so that the keeper need not read the files again. A
-/// confined node's request always carries `None`.
+/// The cluster lock and the identity key, passed in a request so that the keeper need not read them again. Always `None` if the node is
+/// confined, because the secret key is never serialized.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
@@ -71,7 +71,7 @@ pub(crate) enum Answer {
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),
-    /// The keeper's CPU time. For each log topic, also the numbers of warnings and errors since the previous request.
+    /// The keeper's CPU time, and how many warnings and errors each log topic has had since the previous request.
     Usage {
         processor: Duration,
         logged: BTreeMap<String, [u64; 2]>,
@@ -81,7 +81,7 @@ pub(crate) enum Answer {
 /// How far the keystores are decrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// A counter that rises when more key shares have become ready for use. Only its change matters, which wakes the node.
+    /// Incremented when more key shares become ready for use. Any change wakes the node; the value itself means nothing.
     pub(crate) uses: u64,
     /// How many times the keeper has logged the progress.
     pub(crate) reports: u64,

@@ -78,7 +78,8 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
                     "--doppelganger-epochs 0: this restored node does not make sure that its key shares have not expired"
                 );
             }
-            // A failure is harmless: a leftover marker only causes a check at a later start without `--doppelganger-epochs 0`.
+            // A failure is harmless. At worst, the leftover marker triggers a doppelganger check once the operator turns the check on
+            // again.
             let _ = ledger_setup::remove_doppelganger_marker(data);
             false
         }

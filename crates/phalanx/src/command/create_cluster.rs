@@ -120,7 +120,7 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     Ok((Secrets::Existing(keys), files))
 }
 
-/// Refuses flags that would have no effect, given whether `--split-existing-keys` is set.
+/// Refuses flags that have no effect with `--split-existing-keys`, or no effect without it.
 fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     let splits = arguments.split_existing_keys;
     for (flag, is_given) in [
@@ -175,7 +175,7 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
         return Ok(directory::empty_history());
     }
     let mut history = histories::read(files)?;
-    // A history file may be a validator client's answer to a request to delete keys. If a deletion failed, that client may still sign.
+    // A history file can be a validator client's response to deleting its keys. If a deletion failed, that client might still be signing.
     if let Some(failure) = histories::failed_deletions(files).first() {
         bail!(
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
@@ -238,7 +238,7 @@ fn print_result(
     let advice_to_move =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
     lines.push(advice_to_move.to_owned());
-    // After a split, the original keys must never run again. With new keys, the deposits have to wait.
+    // After a split, warn never to run the original keys again. For new keys, warn not to deposit yet.
     let final_advice = if arguments.split_existing_keys { split::AFTERWARDS } else { NOT_YET };
     lines.push(final_advice.to_owned());
     terminal::say(&lines.join("\n"))

@@ -76,7 +76,7 @@ fn convert_separately_hint(directory: &Path) -> String {
 
 /// Re-encrypts the keystores of the node's former cluster locks. Call this before the current keystores are converted.
 ///
-/// If a directory cannot be converted, the current keystores are unchanged. The operator must first convert that directory separately.
+/// If this fails, the current keystores are still unchanged. The operator must convert the failed keystores separately, and then retry.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -128,7 +128,8 @@ fn new_passphrase(
         return passphrase::accept_new(Passphrase::read(path)?);
     }
     if let Some(current) = current {
-        // A keystore with a password file does not use the current passphrase yet. Reusing the passphrase gives all keystores the same one.
+        // Keystores with a password file still have to be converted. If the others already have a passphrase, reuse it, so that all share
+        // one.
         let (with_password_file, _) = found.own_passwords();
         if with_password_file > 0 || !passphrase::can_ask() {
             return passphrase::accept_new(current.clone());

@@ -65,7 +65,7 @@ impl Jobs {
         self.attempts.retain(|attempt| due.contains(&attempt.action));
     }
 
-    /// Returns the actions that are due and have failed, with the cause.
+    /// Returns each pending action whose last attempt failed, and its error message.
     pub(super) fn failures(&self) -> impl Iterator<Item = (&Action, &str)> {
         self.attempts.iter().filter_map(|attempt| Some((&attempt.action, attempt.error.as_deref()?)))
     }

@@ -19,7 +19,8 @@ use crate::keeper::request::Request;
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // `last` comes either from the peers' proof, or from a newer lock that a restored node has fetched. The second case needs no warning.
+    // Warn only if the peers have proven that the shares expire after `last`. A restored node reads `last` from the newer lock that it
+    // fetched, which is expected.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(

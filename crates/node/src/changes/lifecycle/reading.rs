@@ -84,7 +84,7 @@ impl Reading {
         let needs_restart = match &protocol.context.unconfined_reason {
             // The node is outside its sandbox. If it left for a ceremony or a recovery (a temporary reason), it restarts once that is over.
             Some(reason) => reason.is_temporary() && !needs_key_shares(),
-            // The node is in its sandbox.
+            // `None` means that the node is sandboxed and cannot read the key shares.
             None => needs_key_shares(),
         };
         Reading {

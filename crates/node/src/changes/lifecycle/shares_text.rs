@@ -54,7 +54,7 @@ impl Surroundings<'_> {
             return (Urgency::Alarm, format!("But {failure}."));
         }
         if matches!(state, SharesState::Removed(_)) {
-            // This sentence follows one that says when the key shares expire.
+            // The caller appends this text to a sentence that says when the key shares expire.
             return (Urgency::None, "The node then puts them away, and stops for good.".to_owned());
         }
         let Some(remedy) = state.remedy(self.now) else {
@@ -107,8 +107,8 @@ impl Surroundings<'_> {
     /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // `GIVE_UP` abandons a change and keeps the old shares. Some operators may have given up the change before it finished; only they
-        // may run `GIVE_UP` again.
+        // `GIVE_UP` is the command that abandons a change and keeps the old shares. The change has finished, so advise it only to operators
+        // who had already abandoned the change before then.
         let if_abandoned_before = format!(
             "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
         );

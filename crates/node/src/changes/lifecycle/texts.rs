@@ -57,9 +57,9 @@ const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
 pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
-    /// The log messages that applied at the previous step, and so are not logged again.
+    /// The log messages of the previous step. They are not logged again.
     previous_messages: BTreeSet<String>,
-    /// The log messages that apply at this step.
+    /// The log messages of this step.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
 }
@@ -163,8 +163,8 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // A brief mismatch is normal while the nodes switch shares. Signing stops at once, but show a notice only if the mismatch lasts.
-        // `are_shares_replaced` becomes true only once the mismatch has lasted.
+        // While the nodes switch, their key shares briefly differ. That stops signing, but needs no notice until it persists and
+        // `are_shares_replaced` becomes true.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -294,8 +294,8 @@ impl Texts {
     }
 }
 
-/// Logs the event that the node now waits for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this
-/// whenever the event or its time changes.
+/// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever that
+/// event or its time changes.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
     // Nodes restart in turn to load new validators. A changed slot means a postponed restart.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {

@@ -1,4 +1,4 @@
-//! Gives a node that was restored from an older backup the cluster's present lock, and its key shares from a parcel.
+//! Updates a node after a restore from an old backup: fetches the cluster's present lock, and recovers the node's key shares from a parcel.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -45,8 +45,8 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. The node needs a recovery secret to decrypt the
-    /// parcel. It accepts none while the directory for its next cluster lock exists, because a change of lock is then under way.
+    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. True if the node has a recovery secret and no
+    /// lock change is under way (the next lock's directory does not exist).
     pub(super) fn wants_parcel(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }

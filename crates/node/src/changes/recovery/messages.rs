@@ -26,7 +26,7 @@ pub(super) enum Request {
     Keep(Box<Parcel>),
     /// Asks for a parcel that the responding node stores: the encrypted backup of the asking node's key shares under this lock.
     Parcel(Root),
-    /// Asks for up to [`PART_BYTES`] of a lock file. The responding node must store a parcel of the asking node for that lock.
+    /// Asks for up to [`PART_BYTES`] of a lock file. A node answers only if it holds the asking node's parcel for that lock.
     Lock { hash: Root, offset: u64 },
 }
 

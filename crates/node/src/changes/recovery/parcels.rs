@@ -40,7 +40,8 @@ pub(crate) struct Parcels {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the parcels of this node that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
+    /// Whether a peer stores this node's parcel. After a restore, this is the only sign that the parcel exists, because the local copy is
+    /// lost.
     is_at_a_peer: AtomicBool,
 }
 
@@ -62,7 +63,7 @@ impl Parcels {
         self.store.lock().all()
     }
 
-    /// Whether a peer is known to store a parcel of this node, which is an encrypted backup of this node's key shares.
+    /// Whether a peer is known to store this node's parcel (an encrypted backup of its key shares).
     pub(crate) fn is_at_a_peer(&self) -> bool {
         self.is_at_a_peer.load(Ordering::Relaxed)
     }
@@ -133,11 +134,11 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores one of our *parcels*, which are encrypted backups of our key shares. A restored node has no parcel
-    /// on its own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
+    /// Finds out whether the peer stores one of our *parcels* (encrypted copies of our key shares). A restored node has no parcel on its
+    /// own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
     ///
-    /// A discarded backup may still decrypt an old parcel. So if a peer has one, this node seals a new parcel to replace it. A peer could
-    /// lie, so the parcel is downloaded and its signature checked.
+    /// The recovery key of a discarded backup might still decrypt an old parcel. So if the peer has a parcel, this node replaces it with a
+    /// new one. A peer could lie, so the parcel is downloaded and its signature checked.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -227,7 +228,7 @@ impl Parcels {
         summary.position(&self.me)
     }
 
-    /// Asks the keeper to encrypt the present lock's key shares as a parcel. Only the keeper holds these shares.
+    /// Asks the keeper, which alone holds the current key shares, to encrypt them into a parcel.
     fn ask_keeper_to_seal(
         &self,
         recipients: &[String],

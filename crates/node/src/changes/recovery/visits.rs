@@ -116,7 +116,7 @@ impl RecoveryProtocol {
             // The response lists the proofs that the removed node lacked. If we have any of them, `exchange_proofs` has just sent them.
             let wanted_by_node = &response.unsettled;
             let lacked_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
-            // Return the node only if it lacked none of our proofs. Otherwise the next visit checks that they have arrived.
+            // Return the node only if it already had all our proofs. If we just sent some, the next visit checks that they arrived.
             if lacked_proofs { None } else { Some(node.public_key) }
         };
         let informed = join_all(to_visit.iter().map(inform)).await;

@@ -282,7 +282,7 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // A lower threshold would let an exit complete with fewer signers than they expected, so partial exits are dropped.
+        // Partial exits are dropped if the threshold falls: the exit could complete with fewer signatures than its signers expected.
         let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !carries_exits {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
@@ -497,7 +497,7 @@ fn ask_for_confirmation(
                 "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
             )
         }
-        // The operator has given a number, and so probably means a different suggestion.
+        // The operator gave `--number`, but this suggestion has none. So they probably mean another suggestion.
         (None, Some(_)) => {
             bail!("--number: this suggestion has no newcomer and no number, so you may mean another one")
         }
@@ -564,8 +564,8 @@ fn require_ready_for_ceremony(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. If the node is stopped, it makes this
-    // check itself when the ceremony begins.
+    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. Only a running node can be asked. A
+    // stopped node checks this later, when it begins the ceremony.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }

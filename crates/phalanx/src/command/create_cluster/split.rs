@@ -27,8 +27,7 @@ const MAX_DEPTH: usize = 6;
 /// The maximum number of files and directories that the search lists.
 const MAX_ENTRIES: usize = 100_000;
 
-/// One day in epochs. An older history causes a warning. Its validator client may have run on after the export, and the history would then
-/// lack the latest signatures.
+/// Warn if the history is older than this (one day). The validator client might have kept signing after the export.
 const FRESH_EPOCHS: u64 = 225;
 
 /// Returns the warning for a keystore that was not split because of its file name or location.
@@ -130,7 +129,7 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     let lock = cluster_files::load_lock(path)
         .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
-        // In a cluster with a single operator, the share equals the whole key, and may be split.
+        // In a single-operator cluster, the share is the whole key, so splitting it is allowed.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);
         if let Some(keystore) = shares.find_map(|share| keys.get(&share.0)) {
             bail!(

@@ -192,8 +192,7 @@ async fn deliver_exit(
     // the file here.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
-        // The signature is not new to the running node, so the node might not act on it. After a restart, the node loads the exit afresh
-        // from the file.
+        // The running node already has this signature, so it might not publish the exit until it restarts and reloads the file.
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );

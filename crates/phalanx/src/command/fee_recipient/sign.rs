@@ -50,7 +50,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the next steps: the other operators sign with this file, and the change is applied once a threshold of them have signed.
+/// Returns the text that tells the operator what comes next: pass the output file to the other operators to sign. The change applies once a
+/// threshold of them have signed.
 fn next_steps(lock: &Lock) -> String {
     format!(
         "The other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files of {} operators make the change \

@@ -34,8 +34,8 @@ pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: 
     for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
         let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
         if has_files && content.removes(qbft::PeerIndex(position)) {
-            // The leaving operator may also run the cluster's *ejector*, a program that publishes exit files on request. Another operator
-            // then needs exit files of its own.
+            // If the leaving operator runs the cluster's *ejector* (a program that publishes exit files on request), another operator must
+            // take over and needs its own exit files.
             warnings.push(format!(
                 "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
                  operator has to collect exit files now",
@@ -46,7 +46,7 @@ pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: 
     warnings
 }
 
-/// Describes a group of new validators: their number, and the addresses of their fees and their stake.
+/// Describes a group of new validators: how many, their fee recipient and their withdrawal address.
 pub(super) fn describe_group(group: &NewValidators) -> String {
     format!(
         "{}:\n  fees go to    {}\n  stake goes to {}",
@@ -89,7 +89,7 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
 
 /// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
 ///
-/// The message also gives a longer ID to use with `--yes`, which skips the review: a short ID could match a forged suggestion.
+/// `--yes` skips the review, and a short ID could match a forged suggestion. So the message gives a longer ID for use with `--yes`.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
