@@ -17,7 +17,7 @@ use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 /// What a node has to do for a suggestion. The board keeps returning an action until it is told the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Send the partial signatures that the operator made when approving, by calling [`Board::release`].
+    /// Call [`Board::release`] to send the partial signatures that the operator made when approving.
     Release(Id),
     /// Combine the released partial signatures and use the result, then call [`Board::finish`].
     Combine(Id),
@@ -93,10 +93,9 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports that they have a new lock. The changes with the most reports come last in the list.
+    /// Returns the operators' reports of a new lock, with those about the most-reported change last.
     ///
-    /// The order matters if a faulty operator has reported several changes. Of these reports, [`Ends`] keeps the one that comes last in the
-    /// list.
+    /// If a faulty operator has reported several changes, [`Ends`] keeps only its last report, so the most-reported change wins.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -110,7 +109,7 @@ impl Board {
 
     /// Returns the suggestions of the changes that have made new key shares.
     pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &Statement> {
-        // The old key shares have a last epoch only if the change has made new shares.
+        // Only a change that made new key shares has a `last_epoch`: the last epoch in which the old shares may sign.
         let with_new_shares = self.entries.values().filter(|entry| entry.last_epoch().is_some());
         with_new_shares.flat_map(Entry::statements).filter(|statement| statement.kind() == Kind::Suggestion)
     }
@@ -157,7 +156,7 @@ impl Board {
         Ok(true)
     }
 
-    /// Signs a suggestion that expires after `lifetime_s` seconds. The author still has to approve the suggestion.
+    /// Signs a suggestion that expires after `lifetime_s` seconds. Signing it does not count as the author's approval.
     ///
     /// # Errors
     /// The change is impossible, or exceeds a limit.
@@ -181,10 +180,8 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that a proposed change does not conflict with this operator's commitments. An operator commits to a suggestion by approving
-    /// it, for example.
-    ///
-    /// `content` is the proposed change. The suggestion `except` is left out of the check.
+    /// Checks that `content` does not conflict with a suggestion that this operator is committed to, such as one they have approved.
+    /// Ignores the suggestion `except`.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
@@ -219,7 +216,8 @@ impl Board {
             return is_ceremony_running || has_ceremony_succeeded;
         }
         match state {
-            // The commitment ends once this node has sent its signatures. Otherwise a peer that never signs would block all later changes.
+            // Once this node has sent its signatures, it is free to approve other changes. Otherwise a peer that never signs would block
+            // them all.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -364,7 +362,7 @@ impl Board {
         actions
     }
 
-    /// Whether this node has to release its partial signatures, that is, send them to its peers. The change must be one without a ceremony.
+    /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
         // Only a suggestion of exit files has a `recipient`. Its author releases the signatures from the command line, after writing the
         // files. So the author's node must not release them.
@@ -412,7 +410,7 @@ impl Board {
         let has_valid_lifetime =
             expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime));
         let is_timely = !is_dated_ahead && has_valid_lifetime && !is_past_retention(suggestion, now);
-        // The suggestion of a ceremony that this node has begun is exempt, because the node still needs it after a restart.
+        // Keep the suggestion if this node has begun its ceremony, because the node needs it after a restart.
         if self.ceremony != Some(id) {
             if !is_timely {
                 return Err(Refusal::Time);
@@ -442,7 +440,7 @@ fn should_combine(entry: &Entry, now: u64) -> bool {
     if makes_exit_files || entry.state(now) == State::Done {
         return false;
     }
-    // Released signatures cannot be taken back. So a threshold of them is combined even if an operator has declined since.
+    // Released signatures cannot be taken back. So once there are enough, combine them, even if an operator declined later.
     let has_threshold = entry.signatures().count() >= entry.needed.count;
     has_threshold && now < entry.suggestion.expires
 }

@@ -19,8 +19,8 @@ const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 pub struct BuilderReport {
     /// The cluster's list, as the node has it.
     list: BuilderList,
-    /// The hash of the data that the node signs for all its builders, including the builders in its own settings. Peers can compare the
-    /// hash without learning the builders' URLs, which may contain a password.
+    /// A hash of the authentication data of all the node's builders, both the cluster's and the locally configured ones. Peers compare it
+    /// without learning the URLs, which can contain passwords.
     #[serde(rename = "signed")]
     data_hash: Root,
 }

@@ -158,7 +158,7 @@ impl Content {
         )
     }
 
-    /// Returns the validators whose fees or exits this change concerns, as positions in the lock.
+    /// Returns the lock positions of the validators that this change exits or gives new fees.
     ///
     /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the same order.
     pub fn signers(&self) -> Vec<u32> {
@@ -325,10 +325,8 @@ impl Content {
         Ok(())
     }
 
-    /// Whether an operator must not approve both changes at the same time.
-    ///
-    /// A new lock cancels all other suggestions, so it conflicts with every change. Two lists of builders would overwrite each other. So
-    /// would two changes of the same validator's fees.
+    /// Whether the changes conflict, so that an operator can approve only one at a time. A new lock conflicts with every change, because it
+    /// cancels all other suggestions. Two lists of builders, or two fee changes for one validator, would overwrite each other.
     pub fn conflicts_with(&self, other: &Content) -> bool {
         if self.changes_lock() || other.changes_lock() {
             return true;

@@ -19,8 +19,8 @@ use crate::statement::{Body, Id, Statement};
 /// The most locks that a node asks about at once.
 const MAX_ASKED_LOCKS: usize = 32;
 
-/// The highest last epoch that a report may name. No chain gets that far. Reports above the limit are ignored, because the last epoch goes
-/// into the slashing ledger, which refuses huge numbers.
+/// The upper limit for the `last` epoch in a report. Reports above it are ignored, because the slashing ledger refuses to store huge
+/// epochs. No real chain gets this far.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The most reports that one message carries. All reports about a single lock always fit.
@@ -64,20 +64,20 @@ pub struct End {
     pub id: Id,
 }
 
-/// A node's proofs that its present or former cluster locks have been replaced.
+/// The proofs that a node holds that a cluster lock was replaced, for the lock it still runs and for earlier ones.
 #[derive(Clone, Debug)]
 pub struct Ends {
     key: NodeKey,
     node: NodePublicKey,
     /// The node's locks, from the present lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
-    /// The changes that the cluster has abandoned, as this node's operator has confirmed.
+    /// The changes that this node's operator has confirmed as abandoned.
     void: BTreeSet<Id>,
-    /// The suggestions that have removed operators. A suggestion is stored only once its change is proven.
+    /// The suggestions that have removed operators. A suggestion is stored only after its change is proven.
     removals: BTreeMap<Id, Statement>,
 }
 
-/// The proofs of replaced cluster locks that one node sends to another.
+/// What one node sends another to prove that cluster locks were replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
@@ -134,9 +134,8 @@ struct StoredLock {
 }
 
 impl Reports {
-    /// Returns the replacement of `lock` (its [`End`]), if enough operators report the same replacement.
-    ///
-    /// If both an addition of validators and a change of key shares are proven, returns the change of key shares.
+    /// Returns the [`End`] of `lock`, if enough operators report the same one. If both an addition of validators and a change of key shares
+    /// are proven, returns the change of key shares.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
         // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Every
         // ceremony has at least two of the three operators, and each participant reports. So two reports are always available.
@@ -144,11 +143,11 @@ impl Reports {
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
-        // An `End` sorts by `last_epoch`, which is `Some` only for new key shares. So `max` picks the change that made new shares.
+        // `End`s sort by `last_epoch`, which is `Some` only if the change replaced the key shares. So `max` prefers such a change.
         reported_ends().filter(is_proven).max()
     }
 
-    /// Returns how much these reports prove about `lock`.
+    /// Returns what these reports prove about whether `lock` has ended.
     fn proven(&self, lock: &LockSummary) -> Proven {
         let Some(end) = self.proven_end(lock) else { return Proven::Nothing };
         if end.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
@@ -160,8 +159,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// An operator can report once that validators were added, and once that the key shares were replaced. A second report of the same kind
-    /// is not added. Nothing is added either if the node is no operator of the lock.
+    /// Each operator gets one report of each kind: "validators added" and "key shares replaced". Adds nothing if that report exists
+    /// already, or if this node is not an operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -275,8 +274,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the shares of an earlier lock. An earlier lock can have the same shares as the present lock, because
-    /// adding validators keeps the shares.
+    /// Whether `announced` matches the shares of an earlier lock. These can also be the current shares, because adding validators keeps the
+    /// shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -284,10 +283,9 @@ impl Ends {
         former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs this node's report that a ceremony has made a successor to the lock that the node runs. Returns whether the report is new.
-    ///
-    /// If the ceremony replaced the key shares, also signs a report for each older lock with those shares. A peer that still runs an older
-    /// lock can verify only reports about that lock.
+    /// Signs a report that a ceremony has replaced this node's current lock. Returns whether the report is new. If the key shares were
+    /// replaced too, also signs a report for each older lock that used the old shares, because a peer can verify only reports about its own
+    /// lock.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
@@ -310,7 +308,7 @@ impl Ends {
     /// whether at least one report was new.
     ///
     /// # Errors
-    /// [`Refusal::Forged`] if a statement is no report, or lacks its operator's signature. No report is added then.
+    /// [`Refusal::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
     pub fn take(&mut self, reports: &[Statement]) -> Result<bool, Refusal> {
         let verified = self.verify_reports(reports)?;
         Ok(self.merge_reports(verified))
@@ -352,9 +350,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A faulty operator may have sent us a conflicting report, which keeps our reports from forming a proof. So the offered reports
-            // replace ours if they give a stronger proof.
-            // Proof strength: no proof < added validators < new key shares.
+            // A conflicting report from a faulty operator can keep the reports we hold from forming a proof. So replace them with `offered`
+            // if that proves more: no proof < added validators < new key shares.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -384,8 +381,8 @@ impl Ends {
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The reports name the suggestion by a hash, which does not cover the signature field. A peer could fill that field with megabytes
-        // for this node to store. So the signature is verified too.
+        // The suggestion's hash does not cover its signature, so verify the signature too. Otherwise a peer could make this node store
+        // megabytes in that field.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -409,8 +406,8 @@ impl Ends {
         Ok(is_new)
     }
 
-    /// Returns the operators' reports that the `asked` locks were replaced. If a reported change has removed operators, the result also
-    /// includes the suggestion of that change.
+    /// Returns the signed reports which prove that the locks in `asked` were replaced. For a change that removed operators, also returns
+    /// its `Suggestion`.
     pub fn evidence(&self, asked: &[Root]) -> Evidence {
         let reports = self.reports(asked);
         let reported: BTreeSet<Id> = reports.iter().map(Statement::id).collect();
@@ -456,8 +453,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about each lock whose key shares are not known to be replaced. If a proven change may have removed this operator, the
-    /// node also asks about its present lock.
+    /// The node asks about each lock whose key shares are not known to be replaced. It also asks about its present lock if a change is
+    /// proven, but it is not yet known whether that change removed this operator.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -478,8 +475,8 @@ impl Ends {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // Only the change's suggestion (kept in `removals`) says who was removed. If it is missing, assume the worst: a faulty peer or
-        // release 0.4.0 may have withheld it.
+        // Only the suggestion (in `removals`) says who was removed. A faulty peer or release 0.4.0 can withhold it. Without it, assume that
+        // this operator might have been removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }

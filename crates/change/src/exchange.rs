@@ -14,14 +14,15 @@ use crate::entry::Entry;
 use crate::limits::{ANSWER_STATEMENTS, PER_AUTHOR, STATEMENT_BYTES};
 use crate::statement::{Id, Kind, Statement};
 
-/// A request for missing statements. It lists those that the asking node already has, by suggestion, kind and operator.
+/// Asks a peer for missing statements. Lists the statements that the asking node already has, each identified by suggestion, kind and
+/// operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
     lock: Root,
-    /// For each suggestion and kind of statement, the operators whose statement the asking node has.
+    /// The statements that the asking node already has: their authors, by suggestion and kind.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands suggestions of the kind [`Content::ExitFiles`]. Release 0.3.0 and earlier drop such suggestions.
-    /// Without this flag, every answer would send them again.
+    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Release 0.3.0 and earlier drop them and so always seem to
+    /// lack them. Without this flag, every answer to such a node would include them again.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.

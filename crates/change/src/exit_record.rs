@@ -27,7 +27,7 @@ pub enum Holder {
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One stored entry of an [`ExitRecord`]: a party that holds signatures of exits, and the validators of these exits.
+/// One stored entry of an [`ExitRecord`]: a party, and the validators whose exit signatures it holds.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -94,7 +94,8 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Holders with the same wording (all former operators) form one group. The key is their sentence with a dummy count of 0.
+        // Group the holders that are described by the same sentence, such as all former operators. The map's key is that sentence,
+        // formatted for 0 validators.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -131,7 +132,8 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author is a holder if we have sent it our signatures, or if the other signers plus the author reach the threshold.
+        // The suggestion's author can have the complete exits if we have sent the author our signatures, or if the author and the other
+        // signers reach the threshold.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;
@@ -143,7 +145,7 @@ impl Holder {
         Some(Holder::Operator(author.public_key))
     }
 
-    /// Returns a short name for this holder of exit signatures. Lists of exits and messages show the name.
+    /// Returns a short name for this holder of exit signatures, for use in messages and in lists of exits.
     pub fn name(self, lock: &Lock) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {

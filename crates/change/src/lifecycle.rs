@@ -2,7 +2,7 @@
 //!
 //! - It makes replaced key shares expire, and switches to the next lock.
 //! - It checks whether restored key shares are still valid.
-//! - It keeps the *parcels* up to date, which are encrypted copies of key shares that the peers store.
+//! - It updates the *parcels*: encrypted copies of key shares, stored by the peers.
 //! - It deletes former key shares.
 //! - It stores the state of the *brake*, which halts signing after a slashing.
 //!
@@ -45,11 +45,10 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The expiry epoch of the key shares that the previous step found in the operators' reports. It is remembered so that the same epoch
-    /// is not sent to the ledger twice.
+    /// The key shares' expiry epoch, as last sent to the ledger from the operators' reports. Avoids sending the same epoch twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch of the key shares that the previous step found with a newer lock, recovered from a backup. It is remembered so that
-    /// the same epoch is not sent to the ledger twice.
+    /// The expiry epoch that the previous step sent to the ledger after a newer lock was recovered from a backup. Kept so that it is not
+    /// sent twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -248,15 +247,15 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// A restored node signs once its peers attest with the same shares. But the shares may have been given an expiry after the backup. So
-    /// doubt peers that have, or may have, stored an expiry. If our own ledger has the expiry, no peer is doubted.
+    /// A restored node signs once peers attest with the same shares. But an expiry could have been set after the backup, so a peer counts
+    /// only if it is known to have none. If our ledger has the expiry, it enforces it, and all peers count.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
         if self.is_restored && !have_we_stored_expiry {
             for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != self.me) {
                 let has_stored_expiry = operator.has_promised;
-                // A peer's report names its lock. Until that report arrives, the peer may have an expiry too.
+                // Until a peer reports which lock it runs, assume that its key shares might expire too.
                 let is_report_missing = operator.lock.is_none();
                 if has_stored_expiry || is_report_missing {
                     doubted.insert(peer);
@@ -274,7 +273,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // These peers' shares have an expiry epoch, so a ceremony may have replaced ours.
+        // Only a ceremony gives shares an expiry epoch. If peers' shares have one, ours might have been replaced too.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -320,7 +319,7 @@ impl Lifecycle {
         if !are_all_still_needed {
             step.actions.push(Action::SweepParcels);
         }
-        // A recovered lock may lack keystores until the switch, so there is nothing to seal yet.
+        // The keystores of a recovered lock might not exist until the switch, so do not seal a parcel yet.
         if node_state.phase == Phase::RecoveredLock {
             return;
         }
@@ -404,7 +403,8 @@ impl Lifecycle {
             self.prepare_handover(next, last_epoch, facts, step);
             self.poll_last_duties(last_epoch, facts, step)
         } else if is_recovered && facts.disk.is_ceremony_over {
-            // A recovered lock that only adds validators: the peers switched long ago, so switch now without waiting for a turn.
+            // The lock was recovered and only adds validators. The peers switched long ago, so this node need not wait for its
+            // turn to switch.
             true
         } else {
             self.schedule_added_validators(next, facts, step)
@@ -434,8 +434,7 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the time for the last duties of `last_epoch` has passed. If not, sets `step.wake`, so that the lifecycle runs again
-    /// at that time.
+    /// Returns whether the last duties of `last_epoch` are over. If not, sets `step.wake` to when they will be.
     fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
@@ -547,10 +546,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the hash of the key shares that a peer announces, if they differ from this node's shares.
-///
-/// After `phalanx edit`, a peer may run a second node with the new shares (`second_shares`). Return those only if this node took no part in
-/// that edit.
+/// Returns the peer's announced hash of its key shares, if it differs from ours. After `phalanx edit`, a peer might run a second node with
+/// the new shares (`second_shares`). Ignore that hash if this node took part in the edit, because the difference is then expected.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

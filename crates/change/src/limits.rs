@@ -12,7 +12,7 @@ pub const CLOCK_TOLERANCE_S: u64 = 60;
 /// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The most suggestions that a node keeps of one author. Closed suggestions count until they expire, because forgetting them would allow a
+/// The most suggestions that a node keeps per author. Closed suggestions count until they expire, because forgetting them would allow a
 /// replay.
 pub const PER_AUTHOR: usize = 32;
 

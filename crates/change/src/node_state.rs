@@ -1,4 +1,4 @@
-//! The node state, as the marker files in the data directory show it, and the precautions that each state requires at a start.
+//! Derives the node's state from the marker files in the data directory, and lists the precautions that each state requires at startup.
 
 use eth::{Epoch, Root, Slot, Spec};
 use qbft::Time;
@@ -17,7 +17,7 @@ pub struct Markers {
     pub is_after_charon: bool,
     /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
     pub are_keys_watched: bool,
-    /// Whether the directory of the next lock names a suggestion, which means that a ceremony has begun.
+    /// Whether a ceremony has begun, as shown by a suggestion ID in the next lock's directory.
     pub has_begun_change: bool,
     /// Whether the ceremony has written the next lock. The lock's directory exists earlier, from the start of the ceremony.
     pub has_next_lock: bool,
@@ -166,8 +166,8 @@ impl NodeState {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether the operator has left a cluster from this directory. If not, [`has_left`](NodeState::has_left) is false for every lock, so
-    /// the caller need not load the lock to get its hash.
+    /// Whether this directory records that the operator left any cluster. If not, the caller can skip loading the lock for
+    /// [`has_left`](NodeState::has_left).
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
@@ -204,7 +204,8 @@ impl NodeState {
         if has_unfinished_check {
             return Watch::GoesOn;
         }
-        // New shares come from a change of the running cluster. The check would only find the cluster's own attestations.
+        // Skip the doppelganger check: new shares come from a change of the running cluster, so it would only find the cluster's own
+        // attestations.
         if has_new_shares {
             return Watch::Needless;
         }

@@ -51,14 +51,14 @@ impl Generation {
     /// reports prove one.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // `self` keeps the present key shares, so it is useful only if it adds validators and these shares do not expire.
+            // `self` does not replace the present key shares. So it is useless if they expire, or if it adds no validators.
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
         // `last_old_epoch` is the last epoch of the previous shares (`None` for a cluster's first shares), so a higher value means newer
         // shares.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The two sets of shares must not both sign in one epoch. That can be checked only if `present_expiry` is known.
+        // The parcel's shares and our present shares must not both sign in one epoch. We can check this only if `present_expiry` is known.
         let is_free_of_overlap = present_expiry.is_none() || self.last_old_epoch >= present_expiry;
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
@@ -120,14 +120,13 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the public keys for which to encrypt the parcel with the key shares of `lock`. Each key belongs to one backup, which can
-    /// then decrypt the parcel.
+    /// Returns the recipients of the parcel that holds `lock`'s key shares: one public key per backup.
     ///
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// Exception: an existing parcel must be overwritten, because a discarded backup could still decrypt it. If no other recipient is left,
-    /// the new parcel is encrypted to the backups of `lock`.
+    /// Backups of `lock` are included only if a parcel exists and there is no other recipient. That parcel must be overwritten, because a
+    /// discarded backup could still decrypt it.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
@@ -166,8 +165,8 @@ impl Label {
     /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks, and `all` has the labels of all
     /// its parcels.
     ///
-    /// A parcel of a former lock is kept until its sender leaves the cluster, or sends a parcel of the present lock. Until then, the
-    /// sender's present shares may get lost, and the former shares may be the only way to recover the keys.
+    /// Keep a parcel of a former lock until its sender leaves the cluster or sends a parcel of the present lock. If the sender loses its
+    /// present shares before that, the former shares may be the only way to recover the keys.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         self.is_of(present)

@@ -25,7 +25,7 @@ pub enum Refusal {
     /// The change does not need this operator's approval.
     #[error("this operator takes no part in that change, so its word is not needed")]
     NotAsked,
-    /// The statement does not fit its suggestion, or arrives before enough approvals.
+    /// The statement does not match the suggestion that it refers to, or the suggestion does not have enough approvals yet.
     #[error("it does not fit the suggestion")]
     Misplaced,
     /// The suggestion is closed, or this operator has declined it.

@@ -21,7 +21,7 @@ pub enum FirstAction {
     Run,
 }
 
-/// The next lock, as a start finds it.
+/// The state of the next lock when the node starts.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingLock {
     /// The last epoch of the old shares; `None` if the lock only adds validators.
@@ -56,8 +56,8 @@ pub fn first_action(
 /// skip the rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// The node waits until this time, when its peers restart with the new key shares. The file that marks the shares as unused stays on
-    /// disk, in case the node is restarted meanwhile.
+    /// The node waits until this time, when its peers restart with the new key shares. The "unused shares" marker is kept, so that the node
+    /// resumes the wait after a restart.
     WaitUntil(Time),
     /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. If that file stayed, a later
     /// start would skip the rollback check although the shares have signed.

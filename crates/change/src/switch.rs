@@ -29,10 +29,9 @@ pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
 
-/// Returns an upper bound on the epochs that all running nodes need to switch to a lock with more validators.
+/// Returns how many epochs it takes, at most, until all running nodes have switched to a lock with more validators.
 pub fn max_switch_epochs(nodes: usize) -> u64 {
-    // A node first waits for the ceremony to end. It then gets a turn to restart every `nodes` epochs, and may postpone some of these
-    // turns.
+    // After the ceremony ends, the node's turn to restart comes once in `nodes` epochs. It can skip up to `MAX_POSTPONEMENTS` turns.
     let turns_per_node = MAX_POSTPONEMENTS + 1;
     CEREMONY_WAIT_EPOCHS + (turns_per_node * nodes) as u64
 }

@@ -1,9 +1,9 @@
 //! The rollback check detects two dangers: a slashing ledger that was replaced by an old copy, and a node that runs twice. For this, each
 //! node remembers what its peers have signed (docs/protocol/rollback-check.md).
 //!
-//! The parts are independent. `links` tracks since when each peer has reached this node, and `duplicates` finds peers that run twice.
-//! `own_duplicates` decides whether this node runs twice. `trust` decides whether the local ledger may be trusted, and what may be
-//! signed until then.
+//! The parts are independent. `links` tracks how long each peer has been in unbroken contact with this node. `duplicates` finds peers that
+//! run twice. `own_duplicates` decides whether this node runs twice. `trust` decides whether the local ledger may be trusted, and what may
+//! be signed until then.
 
 pub(crate) mod duplicates;
 mod links;
@@ -58,10 +58,9 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The timestamp from the last reply that the sender got from this peer. By echoing the timestamp, the sender proves to the peer that
-    /// it was running at that time.
+    /// The timestamp in the peer's last reply to the sender. Echoing it proves that the sender was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender wants to know the highest signatures that the peer has seen from it. The sender checks its ledger against them.
+    /// Whether the sender asks the receiver for the sender's highest signatures, to check its own ledger against them.
     pub asks: bool,
 }
 
@@ -166,10 +165,10 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two times from the peer's reply. The peer has seen everything this node signed after the later one.
+    /// Stores two timestamps from the peer's reply. The peer has seen everything that this node signed after both of them.
     ///
     /// - `peer_recording_since`: when the peer began to record signatures.
-    /// - `linked_since`: when this node's messages began to reach the peer without a gap.
+    /// - `linked_since`: since when the peer has received all of this node's messages.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -255,8 +254,8 @@ impl RollbackCheck {
 
     /// Returns the periodic query for a peer.
     ///
-    /// `echo` is the timestamp of the peer's last reply. If two copies of this node echo recent replies, the peer knows that both are
-    /// running. `asks` requests the highest signatures that the peer has seen from this node, unless the peer has already reported them.
+    /// `echo` repeats the timestamp of the peer's last reply, so the peer can detect two running copies of this node. `asks` is true until
+    /// the peer has reported the highest signatures it has seen from this node.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -265,7 +264,8 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the peer's timestamp from its reply. Our next query echoes it, to prove that this process was running then.
+    /// Stores the timestamp of the peer's reply. Our next query echoes it, to prove that this process was already running when the peer
+    /// replied.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }
@@ -322,7 +322,8 @@ impl RollbackCheck {
             Clearance::Nothing => true,
             Clearance::Above(lost_signatures, _) => {
                 let could_be_double_vote = epoch <= lost_signatures.last_target();
-                // Until the chain justifies a later epoch, a new attestation has an early source, and could surround a lost one.
+                // A new attestation could surround an attestation that the ledger has lost, until the justified epoch reaches the lost
+                // attestation's source.
                 let could_be_surround_vote = self.awaits_justification;
                 could_be_double_vote || could_be_surround_vote
             }

@@ -29,7 +29,7 @@ pub enum Error {
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
-        /// The genesis validators root of the history that differs.
+        /// The genesis validators root of the history that belongs to another network.
         other: Root,
     },
     /// The interchange file is of another network.

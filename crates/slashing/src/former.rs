@@ -1,13 +1,14 @@
-//! An upper bound on what a node's earlier processes can have signed, even if the ledger has lost it (docs/decisions/0014).
+//! An upper bound on what a node's earlier processes could have signed. The bound holds even if the ledger has lost their records
+//! (docs/decisions/0014).
 
 use eth::{Epoch, Slot};
 
 use crate::{AttestationEpochs, Signable, Watermark};
 
-/// The highest slot and epochs that a node's earlier processes can have signed by a given moment. The bound follows from the time alone, so
-/// it also holds if the ledger was lost or restored.
+/// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
+/// ledger was lost or restored.
 ///
-/// A cluster decides at most one slot ahead. An attestation's target is the epoch of its slot, and its source is an earlier epoch.
+/// The slot is at most the next slot, the target at most that slot's epoch, and the source is below the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormerSignatures {
     slot: Slot,
@@ -15,10 +16,8 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns the upper bound on what a node can have signed by the slot `present`.
-    ///
-    /// A cluster decides at most one slot ahead. So the highest block is in the slot after `present`, and the highest target is that slot's
-    /// epoch.
+    /// Returns an upper bound on what a node can have signed up to slot `present`. A cluster decides at most one slot ahead, so the bound
+    /// is slot `present + 1` for blocks, and the epoch of `present + 1` for targets.
     ///
     /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {

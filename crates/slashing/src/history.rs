@@ -65,8 +65,8 @@ impl History {
         if vote.source > vote.target {
             return Err(Refusal::SourceAfterTarget { source_epoch: vote.source, target_epoch: vote.target });
         }
-        // Conflicts are checked before repeats. The ledger records an attestation before it is signed, so the signature might not exist
-        // yet. If an import has since added a conflicting record, signing the attestation now could get the validator slashed.
+        // Check for conflicts even if this attestation is already recorded. It may have been recorded but never signed. If an import has
+        // since added a conflicting record, signing it now could get the validator slashed.
         for earlier in &self.votes {
             if *earlier != vote {
                 earlier.check_not_slashable_with(&vote)?;
@@ -143,8 +143,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // There may be more records with these epochs but other signing roots. Such records block each other. If only one stayed, its
-            // message would pass as a harmless repeat. So they are all pruned together.
+            // Prune all records with these epochs together. If their signing roots differ, the ledger refuses to repeat any of them, but a
+            // sole survivor could be signed again.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -154,8 +154,8 @@ impl History {
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
-            // There may be more records with this slot but other signing roots. Such records block each other. If only one stayed, its
-            // block would pass as a harmless repeat. So they are all pruned together.
+            // Prune all records of this slot together. If they have different signing roots and only one stayed, its block would be
+            // accepted as a harmless repeat.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }

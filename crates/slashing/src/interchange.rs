@@ -125,7 +125,7 @@ impl Interchange {
         self.data.retain(|validator| !validator.is_empty());
     }
 
-    /// Declares that these keys have never signed, by entries with empty lists.
+    /// Adds an empty entry for each key, which declares that the key has never signed.
     pub fn add_never_signed(&mut self, keys: impl IntoIterator<Item = PublicKeyBytes>) {
         self.data.extend(keys.into_iter().map(|key| ValidatorHistory::from_records(key, [])));
     }

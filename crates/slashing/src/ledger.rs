@@ -282,9 +282,9 @@ impl<S: Store> Ledger<S> {
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: the stored source may be too low. One peer's report raises the target, but raising the source takes f + 1
-    ///   reports. A gap of more than one epoch between the two may mean that only the target was raised. Nothing is written. The caller
-    ///   should check whether any peer reports a higher source.
+    /// - *Possibly behind*: the stored source is more than one epoch below the stored target. One peer's report can raise the target, but
+    ///   the source needs f + 1, so the source may be too low. Nothing is written; the caller should check whether any peer reports a
+    ///   higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -298,7 +298,7 @@ impl<S: Store> Ledger<S> {
             batch.floors.push((validator.key, history.watermark().raised_to(validator.seen).into()));
             for record in history.records() {
                 if may_conflict_with_other_process(record.what, validator.ledger, validator.seen) {
-                    // Add a copy without a signing root, so that a repeat counts as a conflict.
+                    // Store the record again without its signing root, so that the ledger refuses to sign even the same message again.
                     batch.records.push((validator.key, Record { signing_root: None, ..record }));
                 }
             }
@@ -317,18 +317,17 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators whose `seen` watermark is above the records that the ledger had at startup or has reconciled since. Another
-    /// process of this node must have signed for them.
+    /// Returns the validators that another process of this node must have signed for: their `seen` watermark is above the ledger's records
+    /// from startup and from later reconciliations.
     ///
-    /// Only the highest epochs and slots are compared, so a newer record of this process would hide a missing signature. Unlike
-    /// [`behind`](Ledger::behind), this function therefore leaves out this process's records.
+    /// Unlike [`behind`](Ledger::behind), this ignores what this process has signed, because a newer record would hide a missing older one.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_certain).collect()
     }
 
-    /// Pairs the highest signatures of other processes (`seen`) with the ledger's [`Inherited`] watermarks. This process's own records are
-    /// excluded, because a newer one could mask a signature that the ledger lacks.
+    /// Compares the highest slot and epochs that other processes have signed (`seen`) with the [`Inherited`] watermarks. Ignores what this
+    /// process has recorded: a newer record could hide that the ledger lacks an older signature.
     ///
     /// Returns one comparison for each known validator. The ledger is behind only where [`Behind::is_certain`] is true.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
@@ -342,7 +341,7 @@ impl<S: Store> Ledger<S> {
         for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
             let comparison = Behind { key, ledger: history.watermark(), seen: watermark };
-            // The validator is certainly behind if `seen` has a higher source, target or slot than the ledger.
+            // The ledger certainly lacks signatures of this validator if `seen` has a higher source, target or slot.
             if comparison.is_certain() {
                 behind.push(comparison);
             }
@@ -417,7 +416,7 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether this process has permitted the recorded `message`, and another process may have signed for the same target or slot.
+/// True if both hold: this process permitted `message`, and another process might have signed the same target or slot.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

@@ -47,7 +47,7 @@ pub struct Contents {
     pub validators: Vec<(GroupKey, Floor)>,
     /// Every record, in the order of their commits.
     pub records: Vec<(GroupKey, Record)>,
-    /// The stored last epoch of the key shares, after which new shares take over, if there is one.
+    /// The last epoch in which these key shares may sign. `None` if no handover is stored.
     pub handover: Option<Handover>,
 }
 

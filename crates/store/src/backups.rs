@@ -72,8 +72,8 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Also writes the marker file of the doppelganger check. So the check runs even after a downgrade to a release
-/// that knows nothing of backups.
+/// Marks a node as restored. Old releases ignore that mark, so this also writes the doppelganger check's marker, which makes them run the
+/// check too.
 ///
 /// # Errors
 /// The markers cannot be written.

@@ -48,7 +48,7 @@ pub fn from_url(url: &Url) -> Result<Builder, String> {
         Some(hex) if hex.starts_with("0x") => {
             const_hex::decode(hex).map_err(|_| "the data after #0x has to be whole bytes in hexadecimal")?
         }
-        // A URL escapes some characters with `%`, so the text may not be what the operator has typed.
+        // A `%` could be a URL escape or a literal character, so the text is ambiguous.
         Some(text) if text.contains('%') => return Err(SPECIAL_CHARACTERS_NEED_HEX.to_owned()),
         Some(text) => text.as_bytes().to_vec(),
     };

@@ -52,9 +52,9 @@ impl ChainFile {
     /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
     /// and from this file. Returns `None` if neither has the chain.
     ///
-    /// For a public network, the file can only add later forks, and is ignored if it contradicts the built-in table. The exception is a
-    /// file with another genesis validators root, which describes a test chain that reuses the fork version. Such a file has to be supplied
-    /// from outside, because a node never writes one.
+    /// For a public network, the file can only add later forks; a file that contradicts the table is ignored. But a file with a different
+    /// genesis validators root is used as it is: it describes a test chain that reuses the fork version. Only an operator writes such a
+    /// file, never the node.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or of another network.
@@ -115,7 +115,7 @@ impl ChainFile {
     /// is signed.
     ///
     /// # Errors
-    /// The disk fails, and the constants are neither built in nor stored yet.
+    /// The write fails. The failure is ignored if the constants are built in or already stored.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };

@@ -242,7 +242,8 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Keep any other file until it exceeds the maximum age: the board may still accept it, for example if our clock is slow.
+            // Delete just-expired suggestions and useless consents at once. Keep other files until they exceed the maximum age, because the
+            // board may still accept them, for example if our clock is slow.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -312,7 +313,8 @@ fn exceeds_max_age(path: &Path, now: u64) -> bool {
 
 /// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. In doubt, the answer is true.
 ///
-/// Some file systems ignore case or normalise Unicode. So the name counts if it contains `consent.json` in any case, or if it is not ASCII.
+/// Some file systems ignore case or normalise Unicode. So this returns true if the name contains `consent.json` (ignoring case), or is not
+/// ASCII.
 pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }

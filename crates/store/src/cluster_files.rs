@@ -67,7 +67,7 @@ impl Membership {
     /// even with [`MembershipConfig::no_verify`].
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
-        // If the key cannot be loaded, that error is returned only further down. So errors in the lock are reported first.
+        // Return a key error later, so that errors in the lock are reported first.
         let key_result = load_key(&config.private_key_file);
         // Check the wallets' signatures, unless the caller has already done so.
         let checks_wallets = !config.wallets_verified;

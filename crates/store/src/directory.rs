@@ -31,7 +31,7 @@ pub struct WriteOptions<'a> {
     pub protection: Protection,
     /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,
-    /// Called after each node with the number of written nodes and of all nodes. Returns whether to continue.
+    /// Called with `(written, total)` after each node is written. Returns whether to continue.
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
 }
 
@@ -73,7 +73,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// What a closure returns to let `publish` put its draft directory in place. `false` would abort.
+/// The closure passed to `publish` returns this to have the draft moved into place. `false` aborts.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -248,8 +248,8 @@ pub fn write_new(
     })
 }
 
-/// Replaces a file atomically, so that after a crash it has either the old or the new content. Keeps the file's owner if that user also
-/// owns the directory.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. Preserves the file's ownership only if the
+/// same user owns the directory, because anyone could plant a file in a shared directory.
 ///
 /// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///
@@ -262,8 +262,8 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // A killed run may have left a draft of this name, because in a container every run has the same process ID.
     let _ = fs::remove_file(&draft);
-    // The old file's owner is kept only if it also owns the directory. In a shared directory, any user could have planted a file of this
-    // name to get the new content.
+    // The new file gets the old file's owner only if that user also owns the directory. Otherwise, in a shared directory, anyone could
+    // plant a file of this name and so read the new content.
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
@@ -319,7 +319,8 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
     let overwrite = || {
         let file = fs::OpenOptions::new().write(true).open(path)?;
         let former = fs::read(path)?;
-        // The file is truncated only after the write. So it is never empty, and even on a full disk the former content can be put back.
+        // Write first, then truncate. The file is never empty and keeps its disk blocks, so the old content can be restored even on a full
+        // disk.
         let put = |bytes: &[u8]| {
             file.write_all_at(bytes, 0)?;
             file.set_len(bytes.len() as u64)?;

@@ -44,7 +44,8 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
-    // The archive also holds former locks. Only the directory of an abandoned ceremony has a file that names a suggestion.
+    // The archive holds former locks and abandoned ceremonies. Tell them apart by the file with a suggestion's ID, which only a ceremony
+    // has.
     let with_id = |directory: PathBuf| {
         let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);
@@ -64,8 +65,8 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds the `ENDS` file for the new data directory. It lists `old_lock`, so that the node recognises peers that still run it, and copies
-/// any replacement proofs from `old_directory`.
+/// Builds the `ENDS` file for the new data directory, with any replacement proofs from `old_directory`. The file lists `old_lock`, so that
+/// the node recognises peers that still run that lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // A read error is ignored, because it must not keep the new key shares from being stored.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());

@@ -15,7 +15,7 @@ pub enum Error {
         path: PathBuf,
         /// The system's error.
         cause: io::Error,
-        /// What to do if the file does not exist. For other causes the remedy follows from the cause.
+        /// Advice shown if the file does not exist. For other I/O errors, the advice depends on the error kind.
         remedy: &'static str,
     },
     /// A file cannot be fetched.

@@ -18,8 +18,8 @@ const MAX_BYTES: u64 = 4_096;
 /// The file extension of a *note*: an empty file which records that the operator has cancelled ("dropped") an exit.
 const DROPPED: &str = "dropped";
 
-/// A cancelled exit is recorded as an empty file named `VALIDATOR-EPOCH.dropped`. This word stands in the place of `EPOCH` if all exits of
-/// the validator are cancelled.
+/// Replaces `EPOCH` in the file name `VALIDATOR-EPOCH.dropped` if all exits of the validator are cancelled. Such an empty file records a
+/// cancelled exit.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -110,7 +110,7 @@ impl ExitStore {
         write(&path, &serde_json::to_vec(&exit).expect("an exit always makes JSON"))
     }
 
-    /// Deletes an exit that is published or will never be accepted.
+    /// Deletes an exit. Call this once it has been published, or if the chain will never accept it.
     pub fn delete(&self, key: &GroupKey, epoch: Epoch) {
         // An error is ignored, because the file need not exist. The exit may have come from other operators, without this node storing it.
         let _ = fs::remove_file(self.path(key, epoch));
@@ -166,7 +166,8 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Whether the operator has cancelled this exit. If so, also records that in the format of release 0.3.0, in case of a downgrade.
+    /// Whether the operator has cancelled this exit. If so, also writes the cancellation in the format of release 0.3.0, so that it
+    /// survives a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {

@@ -100,8 +100,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead. Then keeps at most two registrations per validator, stored
-/// or new: the newest dated up to now, and the newest dated in the future.
+/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead. Then keeps at most two of each validator's stored and
+/// added registrations: the latest whose timestamp has passed, and the latest whose timestamp is in the future.
 ///
 /// # Errors
 /// The file cannot be read or written.

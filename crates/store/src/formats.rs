@@ -50,7 +50,7 @@ impl Format {
     /// A signed voluntary exit of the Beacon API.
     pub const COMPLETE_EXIT: Format =
         Format::new("a complete exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
-    /// What `phalanx validators` prints for a wallet.
+    /// The transactions that `phalanx validators` prints, to be sent with a wallet.
     pub const TRANSACTIONS: Format =
         Format::new("a file of `phalanx validators … --json`", &[&["\"transactions\""]]);
     /// The deposit file of the staking launchpad.

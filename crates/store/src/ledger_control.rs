@@ -35,7 +35,7 @@ pub struct LedgerControl {
     pub clock: Option<EpochClock>,
     /// Whether the operator confirms that the node is not running on any machine.
     ///
-    /// Without this confirmation, a last epoch is stored only through a running node. The ledger file could be a copy, and a last epoch in
+    /// Without this confirmation, only a running node may store the key shares' last epoch. The ledger file could be a copy, and writing to
     /// a copy would not stop the real node from signing.
     pub is_node_stopped: bool,
 }
@@ -46,7 +46,8 @@ impl LedgerControl {
     ///
     /// # Errors
     /// - An earlier ceremony has already set the shares' expiry.
-    /// - No node answers, and the ledger file cannot be used instead. Using the file needs both `is_node_stopped` and `clock`.
+    /// - No node answers, and the ledger file cannot be used instead. The file is used only if `is_node_stopped` is true and `clock` is
+    ///   set.
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -140,8 +141,8 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // The real node may have signed more than the copy shows.
             Command::SignedUpTo => true,
-            // This command makes the ledger promise to sign nothing after `last_epoch`. A promise written to a copy would not bind the real
-            // node.
+            // A promise to sign nothing after `last_epoch` must go into the node's real ledger. In a copy of the data directory it would
+            // not bind the node.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);
@@ -159,7 +160,7 @@ impl LedgerControl {
         if let Some(clock) = &self.clock {
             return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
         }
-        // Only `Command::Unchanged` works without a clock. It checks that the key shares have no expiry.
+        // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
         if command == Command::Unchanged {
             return Ok(handover::require_no_promise(&ledger));
         }

@@ -6,9 +6,9 @@
 //!   slashing import ┘     (the declaration)              └─► signing-history.json.imported
 //! ```
 //!
-//! The *declaration* is an EIP-3076 file. If it was made before a beacon node was known, it names no network, and applies to the node's
-//! network. If it also names no validators ([`directory::empty_history`]), it declares that all validators which the ledger does not know
-//! have never signed.
+//! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
+//! assumed. If such a declaration also lists no validators ([`directory::empty_history`]), it means: every validator missing from the
+//! ledger has never signed.
 //!
 //! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A node
 //! with neither a ledger nor a declaration does not start, because a deleted ledger must never look like a new ledger. For the same reason,
@@ -46,7 +46,7 @@ pub fn require(data: &DataDirectory) -> Result<(), Error> {
     for file in &declared {
         read_history(file)?;
     }
-    // The node must not start with an empty ledger, which would permit messages that conflict with what a lost ledger has permitted.
+    // Never start with an empty ledger: if the real one was lost, the node could sign something slashable.
     if declared.is_empty() && !exists(path)? {
         return Err(missing(data));
     }
@@ -55,8 +55,8 @@ pub fn require(data: &DataDirectory) -> Result<(), Error> {
 
 /// Returns the error for a missing ledger.
 ///
-/// If a ledger exists at the default path, the configured path is probably wrong. The error then points to that ledger, so that the
-/// operator does not create a new one without its history.
+/// If a ledger exists at the default path, the configured path is probably wrong. The error then names the existing ledger, so that the
+/// operator does not create an empty one.
 pub fn missing(data: &DataDirectory) -> Error {
     let path = data.ledger().to_owned();
     let usual = data.lock().with_file_name(crate::names::LEDGER);
@@ -119,7 +119,8 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>)
 fn require_writable(ledger: &Path) -> Result<(), Error> {
     let real_path = ledger.canonicalize().unwrap_or_else(|_| ledger.to_owned());
     let parent = real_path.with_file_name("");
-    // The parent of a bare file name is the empty path. Joining it to `.` makes it usable, and leaves an absolute path unchanged.
+    // A bare file name has an empty parent, which cannot be opened. Prefix `.` to fix that. `join` ignores the prefix if `parent` is
+    // absolute.
     let directory = Path::new(".").join(parent);
     let files =
         ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&real_path, suffix));
@@ -185,7 +186,7 @@ pub fn import(
     } else if ledger_exists {
         import_for_known_validators(path, history, strategy, trial_report)?
     } else {
-        // No ledger can be created yet, so return the trial's report.
+        // The ledger cannot be created yet, so return the report of the dry-run import.
         trial_report
     };
     Ok(ImportOutcome { imported, missing })
@@ -200,7 +201,8 @@ fn write_declaration(
     ledger_exists: bool,
 ) -> Result<Vec<GroupKey>, Error> {
     if ledger_exists {
-        // Declare only the validators that the ledger lacks. If the ledger were lost, a stale history of the others would be imported.
+        // Declare only the validators that the ledger lacks. A declaration for the other validators would go stale, and would be imported
+        // if the ledger were ever lost.
         let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
     }
@@ -215,9 +217,8 @@ fn write_declaration(
     Ok(missing)
 }
 
-/// Reads the signing histories that wait in files for their import.
-///
-/// Skips files that cannot be renamed to mark them as imported: if the ledger were lost, their outdated history would be imported again.
+/// Reads the history files that await import. An imported file is renamed, so that its outdated history is not imported again after a loss
+/// of the ledger. Files that cannot be renamed are therefore skipped.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -231,13 +232,13 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // Only a node's first start begins a doppelganger check, and a start counts as the first only if there is no ledger. This function
-    // creates the ledger, so it has to request the check itself.
+    // Unless asked, a node starts a doppelganger check only if it finds no ledger. This function creates the ledger, so the node would
+    // skip the check. Request it here.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // The caller has written a declaration of the validators that the ledger lacks. Import it first, then `history` for the other
-    // validators.
+    // The caller has declared the history of the validators that the ledger lacks. Import that declaration first. Then import `history`,
+    // which covers the other validators.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -271,8 +272,8 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // A file that cannot be renamed after its import does not count. If the ledger were lost, that file would start a new ledger with
-        // an outdated history.
+        // An imported file is renamed so that it is used only once. Skip a file that cannot be renamed: after a loss of the ledger, its
+        // outdated history would be imported again.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
@@ -388,7 +389,7 @@ fn open_and_import_declared(
             );
         }
     }
-    // The declarations are marked only now that the ledger has stored them, so a crash cannot lose a history.
+    // Mark the declarations as imported only after the ledger has stored them, so that a crash cannot lose a history.
     for declaration in &declarations {
         if declaration.can_be_marked_imported() {
             declaration::mark(&declaration.path)?;
@@ -404,10 +405,8 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first of `validators` that none of the operator's signing history files (`declared`) lists. An exported history can lack
-/// validators by mistake.
-///
-/// Ignores files that cannot be renamed after import: if the ledger were lost, their outdated history would be imported again.
+/// Returns the first validator that is missing from all `declared` history files. An export can omit validators by mistake. Ignores files
+/// that cannot be renamed to mark them as imported, because their outdated history would be imported again if the ledger were lost.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -420,7 +419,7 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
 
 /// Returns the error for a validator that has no usable history.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
-    // A declared history may list the validator, but be unusable because its file cannot be marked as imported. The error then says so.
+    // If a declared history has this validator but was skipped because its file cannot be marked as imported, say so in the error.
     let with_validator = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
     if let Some(Declaration { path, marking_error: Some(cause), .. }) = with_validator {
         return Error::Unmarkable { path: ledger.to_owned(), declaration: path, cause };

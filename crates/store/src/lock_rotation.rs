@@ -1,10 +1,10 @@
 //! Lock rotation: where a node's next cluster lock waits after a ceremony, and how it replaces the present lock.
 //!
 //! ```text
-//!   .phalanx.next/               from the ceremony's begin to the switch
-//!     suggestion, former-lock    what is changed
+//!   .phalanx.next/               exists from the start of the ceremony until the switch
+//!     suggestion, former-lock    the change, and the lock that it replaces
 //!     change-journal.sqlite      the ceremony
-//!     node/                      its result, which appears whole: lock, keystores, signing history
+//!     node/                      the ceremony's result, written atomically: lock, keystores, signing history
 //!     exits/                     this node's pending exits, signed with the new shares
 //!     verified-lock              the next lock has passed all checks
 //!     recovered                  this directory comes from a backup or a parcel, so another machine may have used its shares
@@ -69,7 +69,7 @@ impl NodePaths {
     /// Creates the paths for a node. `keystores` is the directory from which the node loads its key shares, or `None` if a validator client
     /// signs instead.
     ///
-    /// A change stores new keystores in either case. With `None`, they go into the default directory beside the lock.
+    /// Even with `None`, a cluster change writes new keystores. They then go into the default directory beside the lock.
     pub fn new(data: &DataDirectory, keystores: Option<&Path>) -> NodePaths {
         let keystores = keystores.map_or_else(|| data.path(names::KEYSTORES), Path::to_owned);
         NodePaths { data: data.clone(), keystores }
@@ -92,7 +92,7 @@ impl NodePaths {
         };
         let lock = fs::read(self.data.lock())
             .map_err(|cause| refuse("--lock-file", self.data.lock(), cause.to_string()))?;
-        // The lock is rewritten with its own content, because only an attempt shows whether the file can be replaced.
+        // Test that the lock file can be replaced, by rewriting it with the same content.
         replace_file(self.data.lock(), &lock, 0o444)
             .map_err(|error| refuse("--lock-file", self.data.lock(), error.to_string()))?;
         crate::directory::give_to_owner_of_parent(self.data.lock());
@@ -215,8 +215,8 @@ impl LockRotation {
         self.require_no_change_under_way()?;
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // `begin` needs a suggestion ID, and a recovered lock has none. Use the lock hash: it matches no suggestion, so none is reported as
-        // done.
+        // `begin` needs a suggestion ID, which a recovered lock lacks. Pass the lock hash instead. It matches no suggestion, so no
+        // suggestion is wrongly reported as done.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -304,8 +304,8 @@ impl LockRotation {
 
 /// Marks the node as having left the cluster, and archives its key shares.
 ///
-/// A node normally deletes its archived shares once the cluster's new shares work and are backed up. A node that has left cannot learn
-/// that, so its operator has to delete them.
+/// A node normally deletes its archived shares once the cluster's new shares work and are backed up. A node that has left never learns
+/// whether the new shares work, so its operator has to delete the archived ones.
 ///
 /// # Errors
 /// The marker file `left-cluster` cannot be written, or the keystores cannot be moved.
@@ -388,7 +388,7 @@ pub fn former_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
     data.path(names::FORMER_LOCKS).join(Id(lock_hash).to_string())
 }
 
-/// Creates the archive directory for a former lock, copies the lock into it, and returns its path.
+/// Copies a former lock into a new archive directory, and returns the directory's path.
 fn archive(data: &DataDirectory, former: &Lock) -> Result<PathBuf, Error> {
     let archive = former_directory(data, former.lock_hash);
     make_directory(&archive)?;

@@ -1,5 +1,5 @@
-//! Every file in a node's data directory, and how backups, a switch of the lock and the sandbox treat that file. Operators and earlier
-//! releases rely on the names, so they never change.
+//! The files in a node's data directory, and how each is treated by backups, by the sandbox, and by a switch to a new lock. Operators and
+//! earlier releases rely on the names, so they never change.
 //!
 //! Names that contain an amount or an index are not listed here. `cluster` makes the names of deposit files (`deposit-data-1eth.json`, or
 //! plain `deposit-data.json`). `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
@@ -128,7 +128,7 @@ table! {
     /// The hash of the cluster lock in the latest backup.
     pub(crate) LAST_BACKUP = "last-backup":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
-    /// The hashes of the locks for which the latest backup has all of this node's key shares, one per line.
+    /// One lock hash per line. A lock is listed if the latest backup has all of this node's key shares for it.
     pub(crate) BACKED_UP_SHARES = "backed-up-shares":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
     /// The watermarks of the peers' signatures that this node has seen.
@@ -146,8 +146,8 @@ table! {
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands do not tell who has exit files";
-    /// The secret key for collecting exits as files. The other operators encrypt their partial signatures for this key. The file exists
-    /// only if this operator has asked for such exits, and only the collecting command uses it.
+    /// The secret key that decrypts the partial exit signatures which other operators send as files. Exists only if this operator has
+    /// requested such files. Only the command that combines them reads it.
     pub EXIT_FILES_KEY = "exit-files-key":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
@@ -180,8 +180,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with only the deposits that are still to be made. It exists if some deposits were made already. The deposit files beside
-/// the lock still list those deposits, so the operator must use this directory instead.
+/// The directory with the deposits that are still to be made. It exists only if some were already made. The operator must then use it,
+/// because the files beside the lock also list the completed deposits.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.

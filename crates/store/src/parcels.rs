@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
 }
 
 impl ParcelStore {
-    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so its operator sends it again.
+    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so the operator who made the parcel sends it again.
     pub fn open(data: &DataDirectory) -> ParcelStore {
         let directory = data.path(names::PARCELS);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());

@@ -32,12 +32,12 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// The time since which the node has been running and recording its peers' signatures, in nanoseconds since genesis. Earlier releases
-    /// lack this field.
+    /// When the node began its unbroken recording of its peers' signatures, in nanoseconds since genesis. Missing in files from earlier
+    /// releases.
     #[serde(default)]
     since_ns: i64,
-    /// The time until which the node has recorded its peers' signatures, in nanoseconds since genesis. This is the time at which the file
-    /// was written. Earlier releases lack this field.
+    /// When the file was written, in nanoseconds since genesis. Peers' signatures are recorded up to this time. Absent in files of earlier
+    /// releases.
     #[serde(default)]
     until_ns: i64,
     /// For each peer, the time since which its messages have arrived at this node without a gap. Earlier releases lack this field.

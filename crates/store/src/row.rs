@@ -56,7 +56,7 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. A variant's number is the first version of the backup format that includes the file.
+/// What a backup and a restore do with a file. A number in a variant is the first backup format that has the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
@@ -83,7 +83,7 @@ pub enum Switch {
     Replaced,
 }
 
-/// What a node in its sandbox may do with a file, or with the files in a directory. An intruder in that node can do the same.
+/// What a sandboxed node is allowed to do with a file, or with the files in a directory. A compromised node has the same rights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// The node has no access.

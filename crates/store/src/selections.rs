@@ -1,10 +1,10 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! A peer sends its selection proofs once an epoch, and may not resend them to a node that has restarted. Without stored proofs, that node
-//! would not know until the next epoch which validators aggregate.
+//! A peer sends its selection proofs once an epoch, and might not resend them after our restart. Without stored proofs, this node would not
+//! know until the next epoch which validators aggregate.
 //!
-//! A lost or damaged file does no other harm, so the node never waits for these writes. The engine verifies stored proofs just like proofs
-//! from peers.
+//! Losing a file costs at most one epoch of aggregation, so the node never waits for these writes. The engine verifies stored proofs just
+//! like proofs from peers.
 //!
 //! A peer cannot fill the disk or cause a deletion. Only proofs that the engine has accepted are stored, and only the clock decides which
 //! files are outdated.
@@ -52,7 +52,7 @@ struct Entry {
     bytes: Vec<u8>,
     /// The epoch by the node's clock.
     now: Epoch,
-    /// Reserves the set's size in the queue's budget of bytes, until the entry is dropped.
+    /// This entry's share of the queue's byte budget, released on drop.
     reservation: OwnedSemaphorePermit,
 }
 
@@ -137,7 +137,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 /// Appends each queued set of proofs to its file, as one line, until the store is dropped. A line is skipped if its file would grow beyond
 /// `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // Each open file comes with a byte count. Skipped lines are counted too, so once a line is skipped, all later lines are.
+    // Count each file's bytes, including lines skipped for exceeding the size limit. So once a line is skipped, every later line is skipped
+    // too.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {

@@ -19,9 +19,9 @@ pub struct Facts<'a> {
     pub unix_s: u64,
     /// What the node's directory held at the last reading.
     pub disk: &'a Disk,
-    /// The proofs that locks of this node were replaced, including proofs that are not on disk yet.
+    /// Proofs that this node's locks were replaced, including those not yet on disk.
     pub ends: &'a Ends,
-    /// Every operator of the present lock, this node's own too.
+    /// All operators of the present lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.
     pub is_idle: bool,

@@ -66,10 +66,8 @@ impl Comparison {
     }
 }
 
-/// Whether the key shares of a restored node are still the cluster's.
-///
-/// The doppelganger check alone cannot tell. That check looks for attestations that newer shares have signed, and finds none while the
-/// nodes with those shares are down.
+/// Whether the cluster still uses a restored node's key shares, or has replaced them. The doppelganger check alone cannot tell: if the
+/// nodes with the replacement shares are down, it sees no attestations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
@@ -123,7 +121,7 @@ impl RestoredShares {
     }
 }
 
-/// An operator as a holder of the present lock's key shares. The fields tell whether its shares work and are backed up.
+/// Whether one operator's key shares for the present lock work and are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
     /// The lock that the operator's node runs.

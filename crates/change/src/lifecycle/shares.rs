@@ -9,7 +9,7 @@ use super::judgements::PeerLock;
 use crate::end::Ends;
 use crate::node_state::Phase;
 
-/// How many epochs before the old key shares expire the operator is warned of an unfinished ceremony.
+/// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
 ///
 /// A ceremony sets the expiry [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds. So the warning comes when a ceremony has
 /// taken about two epochs.
@@ -78,7 +78,8 @@ pub struct SharesFacts<'a> {
 }
 
 impl SharesState {
-    /// Determines the state of the node's key shares. In each case, `last` is the last epoch in which the present shares may sign.
+    /// Determines the state of the node's key shares. The epoch in a `SharesState` variant is the last in which the present shares may
+    /// sign.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
         // The board of suggestions shows that this operator leaves.
         if let Some(last) = facts.leaves_after {
@@ -89,8 +90,8 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The operators' reports prove that new key shares exist, but this node cannot use them. If its ceremony is still running, the node
-        // lacks only the resulting lock.
+        // The operators' reports prove that new key shares exist, but this node cannot use them yet. If its ceremony is still running, it
+        // has its new shares and only waits for the new lock.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);

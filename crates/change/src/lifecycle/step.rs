@@ -34,8 +34,8 @@ pub enum Action {
     /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     PassContradiction(bool),
-    /// Tell the engine which peers may know of newer key shares. A restored node normally takes its peers' attestations as evidence that
-    /// its shares are valid, but must not count these peers. This action is sent when the set changes, and is not retried.
+    /// Tell the engine which peers might know of newer key shares. A restored node must not take their attestations as evidence that its
+    /// shares are valid. Sent when the set changes; not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
@@ -59,8 +59,7 @@ pub enum KeyAction {
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
-    /// Make a parcel, which is an encrypted backup of key shares. The fields are the hash of the shares' lock, and the recovery keys for
-    /// which to encrypt.
+    /// Make a parcel (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
     Seal(Root, Vec<String>),
     /// Delete the former key shares.
     DeleteFormer,
@@ -79,16 +78,17 @@ pub struct Findings {
     pub shares: SharesState,
     /// The lock of each other operator.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
-    /// The peers that have run a different lock than this node for longer than a normal change of locks takes.
+    /// The peers whose lock has differed from ours for longer than a normal switch takes.
     pub other_locks: BTreeSet<PeerIndex>,
     /// Whether the restored key shares are still valid. `None` unless this process has started from a restored backup.
     pub restored: Option<RestoredShares>,
-    /// Whether peers have reported newer key shares for some seconds. The delay allows for nodes that switch at slightly different moments.
+    /// Whether peers have been reporting newer key shares for at least a few seconds. The delay allows for nodes that switch at slightly
+    /// different moments.
     pub are_shares_replaced: bool,
     /// Whether the former key shares may be deleted. `None` if the node has none. Also `None` if their last epoch is unknown, because their
     /// minimum retention counts from that epoch.
     pub retention: Option<Retention>,
-    /// The upcoming switch, restart or departure of this node, if there is one.
+    /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
     /// Whether pending exits will be lost at the switch. The new key shares do not sign these exits if the threshold falls, because fewer
     /// operators than before could then complete an exit.
@@ -98,7 +98,7 @@ pub struct Findings {
 /// What a node waits for before or after a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// New key shares begin after this epoch.
+    /// The last epoch in which the old key shares sign. The new shares sign from the next epoch.
     Handover(Epoch),
     /// The nodes take turns to restart with a lock that adds validators. This node's turn is in this slot.
     Turn(Slot),

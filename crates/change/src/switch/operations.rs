@@ -34,14 +34,13 @@ pub enum Operation {
         /// operators could then complete them.
         are_carried: bool,
     },
-    /// Note that the switch has to be finished before the node runs.
+    /// Record on disk that the switch must be finished before the node runs.
     MarkSwitching,
     /// Copy the old lock to the archive of former locks.
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Update the file that lists the node's locks, with the proofs of their replacement (*ends*). From now on, the file lists the lock
-    /// that is being replaced as a former lock.
+    /// Record the replaced lock as a former lock in the *ends* file, which lists the node's locks and the proofs that they were replaced.
     StoreEnds {
         /// Whether the node signs its own report of this replacement, and includes that report in the file.
         reports: bool,

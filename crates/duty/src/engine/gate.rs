@@ -77,7 +77,7 @@ impl Engine {
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
-        // Any other doppelganger check has to watch whole epochs, so this duty is refused.
+        // In all other cases the node must stay silent for whole epochs while the doppelganger check watches, so refuse this duty.
         RequestVerdict::Closed(
             items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
         )
@@ -109,8 +109,8 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// A quorum can decide without this node, so this node may never have checked the decided source. If threshold <= quorum, the deciders
-    /// can sign without this node, so the check is skipped.
+    /// The check is needed because a quorum can decide a source that this node never checked. It is skipped if threshold <= quorum: that
+    /// quorum can sign alone, so withholding this node's signature would prevent nothing.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -194,7 +194,7 @@ impl Engine {
         permit_status.allows(key, signing_root)
     }
 
-    /// Returns why signatures of this kind of duty are held back now, even though they are not slashable.
+    /// Returns the reason, if any, to hold back this non-slashable duty's signatures right now.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }

@@ -26,7 +26,7 @@ pub(crate) struct DuplicateDetector {
 #[derive(Clone, Copy, Debug)]
 struct Process {
     id: InstanceId,
-    /// When the latest query of this process arrived.
+    /// When the latest query from this peer process arrived.
     last_query_at: Time,
     /// The span in which the peer's process has provably run.
     ///

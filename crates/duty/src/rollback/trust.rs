@@ -11,9 +11,9 @@
 //! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
 //! attestations until the chain finalizes that epoch.
 //!
-//! A signature may be missing from both the ledger and the claims. Such a *lost* signature was made before this process started. If an
-//! honest peer has received all of this node's messages since an earlier time, the signature was made before that time too.
-//! [`FormerSignatures`] turns the earlier of these times into a highest epoch and slot. The node signs only later epochs and slots.
+//! A signature can be *lost*: missing from both the ledger and the claims. It must predate this process's start. If an honest peer has
+//! received all our messages since time T, it must also predate T. [`FormerSignatures`] converts min(start, T) to an epoch and a slot, and
+//! the node signs only later ones.
 
 mod clearance;
 mod floor_write;
@@ -60,19 +60,16 @@ pub(crate) struct Trust {
     recording_since: BTreeMap<PeerIndex, Time>,
     /// For each peer, the time since which it has received this node's messages without a gap. Peers with an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// Every signature that this node has made after this time is included in what the peers have reported. These reports are already
-    /// stored, so the value stays valid if a peer later restarts or changes its reply.
+    /// The peers' reports cover all of this node's signatures after this time. The reports are stored, so this stays true if a peer
+    /// restarts or changes its reply.
     covered_since: Option<Time>,
-    /// The latest time at which another process of this node can have signed. A single peer cannot raise a floor above the epochs and slots
-    /// that could be signed by this time.
-    ///
-    /// The value is `None` until the peers' clocks agree with the local clock. A slow clock would set the limit too low, so that a single
-    /// peer's true report could not raise the floor far enough.
+    /// The latest time at which another process of this node can have signed. A single peer's report is capped at the epoch and slot that
+    /// were signable at that time. `None` until the peers' clocks agree with ours, because a slow local clock would make the cap too low.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether some peer reports a higher source epoch than both the ledger and f + 1 peers do. The report may be a lie, so the node does
-    /// not store it. It may also reveal a lost attestation, so the node cannot trust the ledger on its peers' word.
+    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. The claim could be a lie, so it is not stored.
+    /// But if true, the ledger lacks an attestation, so the peers' replies are not enough to trust the ledger.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -156,8 +153,8 @@ impl Trust {
         }
     }
 
-    /// Stores the time at which this node's messages began to reach the peer without a gap. Pass `None` if the peer's release does not
-    /// report that time.
+    /// Stores the time since which the peer has received all of this node's messages. Pass `None` if the peer's version does not report
+    /// that time.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -171,16 +168,17 @@ impl Trust {
 
     /// Returns the time since which the peer claims to have seen everything that this node signed.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
-        // The peer sees a signature only if the peer is recording and this node's messages arrive. So the later time counts.
+        // The peer sees our signatures only while it is recording and linked to us. So use whichever began later: the recording or the
+        // link.
         let recording_since = *self.recording_since.get(peer)?;
         let Some(&linked_since) = self.linked_since.get(peer) else {
-            // An older release does not report gaps in the messages, so only its recording time is available.
+            // A peer on an older release does not report when it missed our messages, so use the time at which it began recording.
             return Some(recording_since);
         };
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node may have signed until now.
+    /// Notes that another process of this node was possibly signing up to this moment.
     pub(crate) fn note_other_process(&mut self) {
         // Clearing the field makes the next `take_floors` set it to the current time.
         self.earlier_processes_ended_by = None;
@@ -248,8 +246,8 @@ impl Trust {
 
     /// Distrusts the ledger again, and restarts the check as if the node had started now.
     ///
-    /// The peers' claims are forgotten, and so is all that followed from them: the reason for the trust, the bound on lost signatures, and
-    /// any dispute.
+    /// Forgets the peers' claims and everything derived from them: why the ledger was trusted, how recent a lost signature can be, and any
+    /// dispute.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
         // As at a start, another process may have signed until now.
@@ -262,7 +260,8 @@ impl Trust {
 
     /// Advances the rollback check. If the ledger becomes trusted now, returns the reason.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // Call this before the early return: it records the first confirmation, which is needed if trust is revoked.
+        // Call `confirmed_at` before the early return. The call records when the peers first confirmed the clock, and that time is needed
+        // if trust is revoked later.
         let clock_confirmed_at = clocks.confirmed_at(self.size.faults, now, window);
         if self.is_trusted() {
             return None;
@@ -288,8 +287,8 @@ impl Trust {
         self.trust_reason.clone()
     }
 
-    /// The ledger may lack signatures made before `lost_until`. Forbids signing for their slots and epochs. Returns whether the wait of two
-    /// epochs is over.
+    /// Forbids signing in the slots and epochs up to `lost_until`, because the ledger might lack signatures from that time. Returns whether
+    /// the wait of two epochs after `lost_until` is over.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -304,8 +303,8 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // The chain still accepts attestations of the previous epoch. So even after the wait, the ledger needs a floor if a lost
-        // attestation can be that recent.
+        // The chain still accepts attestations of the previous epoch. So if the rollback may have erased one from that epoch or later,
+        // waiting is not enough: the ledger also needs a floor.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
@@ -321,7 +320,7 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the time since which each of this node's signatures is in the ledger or reported by a peer, if known.
+    /// Returns the time after which every signature of this node is in the ledger or in a peer's report. `None` if no such time is known.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -344,8 +343,8 @@ impl Trust {
         }
     }
 
-    /// Returns a time T such that the peers' claims cover everything this node has signed since T. Returns `None` while too few peers have
-    /// replied, or during the short grace period for the remaining peers.
+    /// Returns the time from which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
+    /// or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -353,7 +352,8 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // Either is enough: one honest peer saw everything, or all peers were recording. Take the earlier time.
+        // The peers' reports are complete from the earlier of two times: when one honest peer began to see everything, and when all peers
+        // were recording.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
@@ -366,9 +366,8 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time at which the last peer began to record signatures. Returns `None` unless every peer has reported its time.
-    ///
-    /// After that time, a signature was recorded if it reached any honest peer. So gaps in single connections do not matter.
+    /// Returns the time since which all peers have been recording signatures, or `None` if a peer has not reported it. Any later signature
+    /// that reached even one honest peer is on record, even if the other connections were down.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -378,9 +377,8 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time until which a former process of this node counts as running, or `None` while that time is unknown.
-    ///
-    /// This is the result of `assumed_process_end`, corrected for a clock that may have been slow at the start.
+    /// Returns the latest time at which this node's previous process could still have been running, or `None` if not known yet. This is
+    /// `assumed_process_end`, moved later in case the clock was behind when this process started.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the former process's duties have expired, so no correction is needed.
@@ -388,8 +386,8 @@ impl Trust {
         if are_former_duties_over {
             return Some(assumed_end);
         }
-        // The clock may have been slow until `clock_confirmed_at`, so assume the former process ran until no earlier than
-        // `clock_confirmed_at` minus one slot.
+        // The clock may have been slow before it was confirmed. So assume that the former process was still running one slot before
+        // `clock_confirmed_at`.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
@@ -399,7 +397,8 @@ impl Trust {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.covered_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
-            // The cluster tolerates a wrong guess, or the peers would have reported a running process.
+            // Assume that the former process ended when this one began. That is safe in both cases: the cluster tolerates a duplicate
+            // process, or the peers have reported none.
             return Some(self.began);
         }
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -410,7 +409,7 @@ impl Trust {
         Some(after(self.began, window.epoch_ns()))
     }
 
-    /// Returns until when the node waits for the replies of all peers, before it settles for f + 1 replies.
+    /// Returns the deadline for all peers to reply. After the deadline, f + 1 replies are enough.
     fn grace_until(&self, window: &Window) -> Time {
         // The grace period is a twelfth of a slot, which is one second on mainnet.
         let grace_ns = window.slot_ns() / 12;
@@ -460,8 +459,8 @@ impl Trust {
     ///
     /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
     ///
-    /// The source always needs f + 1 peers. A target that is too high costs one epoch of attestations. A source that is too high blocks
-    /// them until the chain finalizes the source epoch.
+    /// The source always needs f + 1 peers, because a lie costs more: too high a target loses one epoch of attestations, but too high a
+    /// source stops attestations until the chain finalizes that epoch.
     fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -518,10 +517,9 @@ impl Trust {
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Notes that a peer claims a higher source epoch than the ledger has, and that too few peers confirm the claim.
-    ///
-    /// If the claim is true, the ledger lacks an attestation of a former process. Such an attestation matters only for two epochs after the
-    /// rollback check began. So a dispute in those two epochs makes the ledger untrusted.
+    /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm it. If the claim is true,
+    /// the ledger lacks an attestation of an earlier process. New attestations can conflict with it only in the first two epochs of the
+    /// rollback check, so only a dispute in that time makes the ledger untrusted.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -571,9 +569,9 @@ fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
 
 /// Returns the highest epoch and slot that any process of this node can have signed up to the local time `until`.
 fn highest_signable_by(until: Time, window: &Window) -> FormerSignatures {
-    // The local clock may be behind the peers' clocks by the tolerance.
+    // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);
-    // The earlier process that signed may have had a fast clock. Allow a twelfth of a slot (1 s on mainnet).
+    // The signature came from an earlier process, whose clock might have been ahead. Allow a twelfth of a slot (1 s on mainnet).
     let signer_lead_ns = window.slot_ns() / 12;
     let latest_slot = window.slot_at(after(until, own_lag_ns + signer_lead_ns));
     FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))

@@ -39,8 +39,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         // After a slashable import, a record can have one epoch above the floor and one below.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
-            // An importing client takes the file's lowest epochs as its floor, so this record would lower that floor. So drop all records,
-            // and export only the highest source and target.
+            // A record lies below our floor. An importing client derives its floor from the lowest records, so its floor would be lower
+            // than ours. To prevent that, export only the highest source and target.
             let highest = history.watermark().vote.unwrap_or(floor);
             return vec![exported_attestation_at(history, highest)];
         }

@@ -148,8 +148,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Forbids repeating a message of this ledger if the message conflicts with an imported record. The ledger may have permitted a message
-    /// that was never signed, and signing it now would be slashable.
+    /// Makes the ledger refuse to sign an already recorded message again if it conflicts with an imported record. The message may never
+    /// have been signed, so signing it now could cause a slashing.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -161,7 +161,8 @@ impl Merge {
             }
         }
         for own in to_forbid {
-            // A copy without a signing root conflicts with the original, so the ledger will not permit the original again.
+            // Also keep a copy of our record without its signing root. The two conflict, which stops the ledger from permitting that
+            // message again.
             self.keep(Record { signing_root: None, ..own });
         }
     }

@@ -132,7 +132,7 @@ fn require_creatable(directory: &Path) -> Result<(), Error> {
 /// Checks that the directory is writable, by creating a directory in it.
 fn require_writable(directory: &Path) -> io::Result<()> {
     let trial = directory.join(format!(".phalanx.trial-{}", std::process::id()));
-    // A killed run may have left the trial directory, because in a container every run has the same process ID.
+    // Remove any trial directory left by a killed run. Its name contains the process ID, which repeats in a container.
     let _ = fs::remove_dir(&trial);
     fs::create_dir(&trial)?;
     fs::remove_dir(&trial)

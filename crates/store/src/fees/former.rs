@@ -1,5 +1,5 @@
-//! After a change of fee recipients, blocks may still pay the former recipient for a grace period. This module stores when that period
-//! ends. Operators often restart their nodes right after such a change, and the period must survive the restart.
+//! After a change of fee recipients, blocks that pay the former recipient are still accepted for a grace period. This module stores when
+//! that period ends. Operators often restart their nodes right after such a change, and the period must survive the restart.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
 /// old node's file, and `in_effect` has the registrations that are in effect.
 ///
-/// After a change of fee recipient, blocks may still pay the former recipient for two epochs. Without this data, the successor would treat
-/// its start as a change of recipient, and wrongly accept the lock's original recipient for two epochs.
+/// After a change of fee recipient, the node still accepts blocks that pay the former recipient for two epochs. Without this data, the
+/// successor would assume that the recipient had just changed from the lock's original one, and would accept that one for two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],
@@ -60,7 +60,7 @@ pub fn handed_over(
     let mut validators = BTreeMap::new();
     for SignedValidatorRegistration { message, .. } in in_effect {
         let key = GroupKey(message.pubkey);
-        // The old node's entry is kept only if it has the fee recipient that is in effect.
+        // Keep the stored entry only if its fee recipient is still the current one.
         let matching_entry = stored.remove(&key).filter(|entry| entry.fee_recipient == message.fee_recipient);
         validators.insert(key, matching_entry.unwrap_or(ValidatorConfig::paying(message.fee_recipient)));
     }

@@ -15,8 +15,8 @@ use signer::KeyTable;
 
 use crate::{DataDirectory, cluster_files, directory, fees, names};
 
-/// The maximum size of the file of preferences. Each branch of the chain can need its own preferences for a slot. The limit allows for
-/// eight branches in every slot of three epochs.
+/// The maximum size of the preferences file. It fits three epochs with eight entries per slot, since each chain branch can need its own
+/// entry.
 const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -42,7 +42,7 @@ struct Shared {
     lock_default_gas_limit: Option<u64>,
 }
 
-/// The gas limits that proposer preferences can have.
+/// The possible gas limits for a proposer's preferences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
@@ -55,7 +55,7 @@ pub struct GasLimits {
 impl PreferenceStore {
     /// Reads the preferences that were published before the restart.
     ///
-    /// This node accepts a block that pays the fee recipient in such preferences. An altered file could therefore redirect fees, so the
+    /// This node accepts any block that pays a fee recipient named in these preferences. An altered file could redirect fees, so the
     /// signatures are verified.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);

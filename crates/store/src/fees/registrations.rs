@@ -22,7 +22,7 @@ use crate::cluster_files::{Membership, invalid};
 /// Registrations that have passed the verification, or that need none.
 #[derive(Clone)]
 enum VerifiedRegistrations {
-    /// The cluster lock already has them in memory, so reading them on demand avoids a second copy.
+    /// The registrations are read from the cluster lock on demand, which avoids a second copy in memory.
     InLock(Arc<Lock>),
     Listed(Arc<[SignedValidatorRegistration]>),
 }

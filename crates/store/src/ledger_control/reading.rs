@@ -1,4 +1,4 @@
-//! Reads a whole ledger: through its node if that runs, otherwise from the file.
+//! Reads a whole ledger: through the node if the node is running, otherwise from the file.
 
 use std::path::Path;
 
@@ -11,8 +11,8 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// The contents of a ledger. A running node goes on signing while [`read`] runs. Each history then has at least everything that was signed
-/// before the call.
+/// The contents of a ledger, as returned by [`read`]. They include everything signed before `read` was called, but may lack what a running
+/// node signed during the call.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the lock that used the ledger last.

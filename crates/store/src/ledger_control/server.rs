@@ -16,7 +16,7 @@ use crate::clock::EpochClock;
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, names};
 
-/// Connections that may wait while another one is served.
+/// How many connections can queue while one is served.
 const BACKLOG: u32 = 8;
 
 /// The pause after a failed accept. The failure means that the system lacks a resource, so an immediate retry would fail too.

@@ -19,10 +19,8 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// The error that keeps the file from being renamed, or `None` if it can be renamed. The rename marks the file as imported.
-    ///
-    /// A file that cannot be renamed must not start a ledger, because it would still look unimported afterwards. If the ledger were lost,
-    /// the file would start a second ledger with an outdated history.
+    /// Why the file cannot be renamed to mark it as imported, if it cannot. No ledger may be created from such a file: it would still look
+    /// unimported, so its outdated history would be imported again if the ledger were lost.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -95,8 +93,8 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
-    // The last candidate is tried separately, because its failure needs another error. There is always at least one candidate, the path
-    // next to the lock.
+    // Try the last candidate separately: its failure gets a different error message. The list is never empty, since it has the path next to
+    // the lock.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {
@@ -136,7 +134,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     // A killed run may have left the trial file.
     remove_trial_file();
 
-    // Creating a file shows whether the directory is writable. Other errors, such as a full disk, do not prevent a rename.
+    // Create a trial file to see whether a later rename would be allowed. Only a permission or read-only error counts: a rename works even
+    // on a full disk.
     let created = fs::File::create_new(&trial).map(drop);
     remove_trial_file();
     if let Err(error) = created
@@ -145,7 +144,7 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
         return Err(error);
     }
 
-    // Creating a hard link shows whether the file is a mount point. Other errors of the link do not prevent a rename.
+    // A hard link fails with `CrossesDevices` if the file is a mount point. Ignore other errors, because a rename can still work.
     let linked = fs::hard_link(path, &trial);
     remove_trial_file();
     match linked {

@@ -32,10 +32,9 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client may still use keys that were split, or that have attested in the past.
-    //
-    // If the history reaches the current epoch, it probably comes from this cluster's previous shares. Those may still attest, and the
-    // check would mistake them for a doppelganger.
+    // Another client might still be using keys that were split, or that attested in the past. A history that reaches the current epoch is
+    // no reason for a check: it probably comes from this cluster's previous shares, and the check would mistake their attestations for a
+    // doppelganger.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -44,7 +43,7 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     Ok(needs_check)
 }
 
-/// Whether the node's first start, with its doppelganger check, is still to come for a cluster whose keys were split.
+/// Whether the cluster was made by splitting existing keys, and this node has yet to run the doppelganger check of its first start.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -53,10 +52,10 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written. Call
-/// this before importing a history. `last_target` is its highest target epoch.
+/// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written.
 ///
-/// Imported attestations show that another client has used the keys, and it may still be running.
+/// Call this before importing a history. `last_target` is the history's highest target epoch. Imported attestations come from another
+/// client, which might still be running.
 ///
 /// No check is requested if a node has already run here. Nor is one requested if the cluster has just made new key shares. The old shares
 /// sign until the handover, and the check would mistake them for another client.
@@ -81,9 +80,8 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether a history file that awaits import has an attestation in epoch `now` or later. If so, the old key shares may still be signing.
-///
-/// If `now` is unknown, any attestation counts.
+/// Whether the old key shares might still be in use: a history file that is not imported yet has an attestation in epoch `now` or later. If
+/// `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -118,8 +116,8 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
 /// Whether the history has attestations, and all of them are from before the epoch `now`. If so, the keys were in use elsewhere, and need a
 /// doppelganger check.
 ///
-/// An attestation from `now` or later suggests that the history comes from this cluster's old shares. They may still be signing and would
-/// look like a doppelganger, so the result is false.
+/// An attestation from `now` or later suggests that this cluster's old shares are still signing. The check would mistake them for a
+/// doppelganger, so this returns false.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -133,8 +131,8 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file which shows that Phalanx has used this directory, such as the ledger or a history to import. If there is one, a missing
-/// ledger may have been lost and must not be replaced by an empty one.
+/// Returns a file which shows that Phalanx has used this directory, such as the ledger or a history to import. If such a file exists but
+/// the ledger is missing, the ledger may be lost, so do not create an empty ledger.
 ///
 /// # Errors
 /// The directory cannot be read.

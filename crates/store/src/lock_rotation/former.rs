@@ -105,7 +105,7 @@ pub(super) fn archive_keystores(
         move_or_copy(file, &to.join(file.file_name().unwrap_or_default()))?;
     }
     sync_directory(&to)?;
-    // The originals still exist if they were copied to another file system.
+    // A move to another file system only copies the files, so delete the originals.
     for file in &files {
         remove_file(file)?;
     }

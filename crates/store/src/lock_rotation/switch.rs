@@ -128,10 +128,8 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives the next lock without switching to it.
-    ///
-    /// A lock that only adds validators keeps the present key shares. If another change has replaced these shares meanwhile, that lock is
-    /// useless.
+    /// Archives an outdated next lock. This happens if the lock only adds validators, and another change has since replaced the key shares
+    /// that it builds on.
     fn put_next_away(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -195,8 +193,8 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Re-indexes the peers' watermarks for the next lock's operator positions. Then moves in or deletes the files that `names::TABLE`
-    /// marks as `Brought` or `Removed`.
+    /// Re-indexes the peers' watermarks for the next lock's operator positions. Then installs the files that `names::TABLE` marks as
+    /// `Brought`, and deletes those marked as `Removed`.
     fn carry_notes(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);

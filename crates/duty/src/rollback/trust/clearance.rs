@@ -3,7 +3,7 @@
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, FormerSignatures, Signable, Watermark};
 
-/// An epoch and a slot of the chain. The rollback check uses them as the highest epoch and slot that can have been signed by now.
+/// The chain's epoch and slot. The rollback check assumes that nothing later has been signed yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChainTime {
     pub(crate) epoch: Epoch,
@@ -26,10 +26,8 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// The node may sign a message only if the message cannot conflict with a signature that the ledger has lost.
-    ///
-    /// The first field is an upper bound on the epochs and slots of lost signatures. The second field is the ledger's stored floor, at or
-    /// below which the ledger refuses to sign. Nothing is signed until the floor is as high as the bound.
+    /// Sign only above any signature that the ledger may have lost. `Above(bound, floor)`: lost signatures are at or below `bound`, and the
+    /// ledger refuses at or below `floor`. Nothing is signed until `floor >= bound`.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -43,7 +41,7 @@ impl Clearance {
             Clearance::Above(lost_bound, stored_floor) => {
                 // The ledger may have lost signatures. `lost_bound` is the highest epoch and slot that they can have.
                 let is_above_lost_signatures = lost_bound.allow(message);
-                // `lost_bound` is not stored on disk. So before the node signs, the ledger's floor must reach that bound.
+                // `lost_bound` would be forgotten at a restart. So the node signs only once the ledger's stored floor is at least as high.
                 let has_ledger_stored_bound = floor_covers_bound(stored_floor, lost_bound, message);
                 is_above_lost_signatures && has_ledger_stored_bound
             }

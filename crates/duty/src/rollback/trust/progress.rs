@@ -15,8 +15,8 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // As in `assumed_process_end`: with f = 0, assume that the former process runs for one more epoch, and start signing one epoch
-        // after that.
+        // As in `assumed_process_end`: if no fault is tolerated, the former process is assumed to run for one more epoch. This node starts
+        // signing one epoch after that.
         let tolerates_no_fault = self.size.faults == 0;
         let (former_process_end, signing_from) = if tolerates_no_fault {
             let assumed_end = after(self.began, epoch_ns);
@@ -26,12 +26,12 @@ impl Trust {
         };
         let first_slot = window.slot_at(signing_from);
 
-        // The ledger may have lost signatures, so the node signs only above their highest epoch and slot. That bound is estimated until it
-        // is known.
+        // Sign only above the highest epoch and slot of any signature that the ledger might have lost. Until `lost_bound` is known, use the
+        // highest that the previous process could have signed.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(former_process_end, window));
 
-        // Some attestations may be signed earlier, but all are allowed only from the first epoch that starts two epochs or more after the
-        // former process ended.
+        // Find the first epoch that starts at least two epochs after the former process ended. From that epoch on, no attestation is
+        // withheld.
         let last_withholding_instant = after(former_process_end, 2 * epoch_ns - 1);
         let last_withholding_epoch = spec.epoch_of(window.slot_at(last_withholding_instant));
         Some(StartCheck {
@@ -44,7 +44,7 @@ impl Trust {
         })
     }
 
-    /// Counts the peers whose gapless record of this node's signatures starts an epoch or more before the check began.
+    /// Counts the peers that have recorded this node's signatures without a gap since at least one epoch before the check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };
