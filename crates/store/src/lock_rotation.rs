@@ -271,6 +271,34 @@ impl LockRotation {
         Ok(kept)
     }
 
+    /// Brings back a next lock that a switch has archived because the key shares of `present` seemed to be replaced. Call this when the
+    /// operator declares that replacement void. Returns whether there was such a lock.
+    ///
+    /// The archived lock adds validators, and may have this node's only copy of their key shares.
+    ///
+    /// # Errors
+    /// The archived lock cannot be read or moved.
+    pub fn bring_back_archived_lock(&self, data: &DataDirectory, present: &Lock) -> Result<bool, Error> {
+        if self.directory.exists() {
+            return Ok(false);
+        }
+        for (_, directory) in crate::ends::abandoned(data) {
+            let archived = LockRotation { directory };
+            // An abandoned ceremony has made no lock.
+            if archived.next_lock()?.is_none() {
+                continue;
+            }
+            let replaced = cluster_files::load_lock(&archived.directory.join(FORMER_LOCK))?;
+            if replaced.lock_hash == present.lock_hash {
+                rename_if_there(&archived.directory, &self.directory)?;
+                sync_parent(&self.directory)?;
+                sync_parent(&archived.directory)?;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Reads the next lock without verifying it. Returns `None` if there is no next lock.
     ///
     /// # Errors

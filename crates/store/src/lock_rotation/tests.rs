@@ -335,6 +335,16 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     assert_eq!(cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"), *lock);
     let last = || ends::read(&data, lock, &nodes[2].key).expect("readable").last_epoch();
     assert_eq!(last(), Some(LAST));
+    let lock_rotation = changing.lock_rotation();
+    let bring_back = |present| lock_rotation.bring_back_archived_lock(&data, present).expect("readable");
+    assert!(!bring_back(&changing.next), "the archived lock builds on another one");
+    assert!(bring_back(lock));
+    assert_eq!(
+        lock_rotation.next_lock().expect("readable").map(|next| next.lock.lock_hash),
+        Some(changing.next.lock_hash)
+    );
+    changing.switch().expect("it goes on");
+    assert!(!lock_rotation.directory().exists(), "the proof is not void yet, so the lock is put away again");
     // The note of release 0.3.0 counts, and the next write takes it over.
     let kept = ends::abandoned(&data).next().expect("it is kept").1;
     fs::write(kept.join("void"), "").expect("written");

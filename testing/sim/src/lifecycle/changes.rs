@@ -229,6 +229,9 @@ impl World {
                 disk.signer.withdraw_handover().expect("the disk works");
             }
         }
+        if disk.next.is_none() && disk.journal.is_none() {
+            disk.next = disk.archived_next.take_if(|archived| archived.former == disk.lock);
+        }
         disk.store_ends(&ends);
         *process = None;
         if disk.signer.promised() != promised {

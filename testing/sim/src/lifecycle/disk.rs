@@ -56,6 +56,8 @@ pub(super) struct Disk {
     /// What [`Ends::to_json`] has made.
     pub(super) ends: Vec<u8>,
     pub(super) next: Option<NextDirectory>,
+    /// A next lock with added validators that a switch has archived, because the key shares seemed to be replaced.
+    pub(super) archived_next: Option<NextDirectory>,
     /// The former locks whose shares the node keeps, with their last epoch.
     pub(super) former: BTreeMap<usize, Epoch>,
     /// By operator and lock. Their content has the numbers of the backups that open them, in place of an encryption.
@@ -113,6 +115,7 @@ impl Disk {
             journal: None,
             ends: Vec::new(),
             next: None,
+            archived_next: None,
             former: BTreeMap::new(),
             parcels: BTreeMap::new(),
             recovery_keys: RecoveryKeys::default(),
@@ -166,6 +169,7 @@ impl Disk {
                 has_journal: false,
                 ..next
             }),
+            archived_next: None,
             former: BTreeMap::new(),
             parcels: BTreeMap::new(),
             secret: Some(number),

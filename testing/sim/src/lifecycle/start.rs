@@ -157,7 +157,7 @@ impl World {
         let disk = &mut self.machines[at].disk;
         let next = disk.next.as_mut().expect("only the last operation removes the directory");
         match operation {
-            Operation::PutNextAway => disk.next = None,
+            Operation::PutNextAway => disk.archived_next = disk.next.take(),
             Operation::SelectExits { are_carried } => {
                 next.exits.retain(|epoch, _| are_carried && disk.exits.contains_key(epoch));
             }

@@ -53,3 +53,11 @@ fn worlds_notice_each_missing_rule() {
         assert_eq!(seed.map(|seed| run(seed, None).broken), Some(None), "{flaw:?}");
     }
 }
+
+/// In these lives a node is restored with a next lock that adds validators, and with the false proof of a change that was given up.
+#[test]
+fn voiding_a_false_proof_brings_back_the_lock_that_adds_validators() {
+    for seed in [847, 5_784] {
+        assert_eq!(run(seed, None).broken, None, "life {seed}");
+    }
+}

@@ -106,6 +106,13 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     if !arguments.yes {
         terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
     }
+    // This comes first, because the command finds nothing to do once the end is void. After a crash in between, the node only archives the
+    // lock again.
+    if LockRotation::of(&data).bring_back_archived_lock(&data, &arguments.node.lock()?)? {
+        eprintln!(
+            "The cluster lock with added validators is back in place. The node switches to it when it starts."
+        );
+    }
     ends.void(id);
     store::ends::write(&data, &ends)?;
     store::ends::note_void_for_older_releases(&data, &ends)?;
