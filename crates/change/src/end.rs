@@ -374,7 +374,7 @@ impl Ends {
         if self.removals.contains_key(&id) {
             return false;
         }
-        // Enough operators must report that this suggestion has replaced one of the node's locks.
+        // Accept the suggestion only if enough operators have reported that its change was carried out.
         let replaced = self
             .locks
             .iter()

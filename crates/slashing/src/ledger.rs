@@ -166,8 +166,8 @@ impl<S: Store> Ledger<S> {
     /// the permit lists it.
     pub fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         self.require_open()?;
-        // The loop updates the histories in memory before the disk has the records. Closing the ledger meanwhile keeps it unusable if the
-        // loop panics.
+        // The loop updates the histories in memory before the disk has the records. A panic would leave the two out of step, so the
+        // ledger counts as closed until the loop has ended.
         self.is_closed = true;
         let duty = request.duty;
         let mut granted = vec![];

@@ -72,8 +72,7 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Old releases ignore that mark, so this also writes the doppelganger check's marker, which makes them run the
-/// check too.
+/// Marks a node as restored. Also writes the marker of the doppelganger check, because old releases know only that marker.
 ///
 /// # Errors
 /// The markers cannot be written.

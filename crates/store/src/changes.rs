@@ -95,7 +95,7 @@ impl StoredBoard {
         for (parsed, name) in statements {
             let is_handled = match parsed {
                 Some(statement) => self.offer_to_board(statement, now),
-                // The file is damaged. A peer will send the statement, so the file need not be retried.
+                // The file is damaged, so refuse it for good. A peer will send its statement again.
                 None => true,
             };
             if is_handled {

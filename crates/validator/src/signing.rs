@@ -18,8 +18,9 @@ pub trait Permits: Send + Sync + fmt::Debug {
     /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>>;
 
-    /// Signs the messages that are on record, if the ledger's owner holds the key shares for all of them. That owner checks its ledger before
-    /// it signs, so a request for a permit would only add a round trip. Returns the signatures by validator, and leaves out all others.
+    /// Signs the messages that are on record, if the ledger's owner holds the key shares for all of them. That owner checks its ledger
+    /// before it signs, so a request for a permit would only add a round trip. Returns the signatures by validator, and leaves out all
+    /// others.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],

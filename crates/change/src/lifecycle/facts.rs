@@ -27,7 +27,7 @@ pub struct Facts<'a> {
     pub is_idle: bool,
     /// The validators that the engine has seen slashed. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
-    /// The last epoch of the key shares, if the cluster goes on without this operator.
+    /// Set if this operator is being removed: the last epoch in which its key shares sign.
     pub leaves_after: Option<Epoch>,
 }
 

@@ -185,7 +185,7 @@ impl Trust {
     }
 
     /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
-    /// claim has signatures of another process, a write is scheduled that raises the ledger's floors.
+    /// running process has not made all of these signatures, the ledger may lack some, so a write is scheduled that raises its floors.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
     /// capped, which shows that it was false.
