@@ -30,7 +30,9 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         ));
     }
     if waits_only_after_restore(&arguments.node)? {
-        return confirm_restored_shares(&arguments.node);
+        confirm_restored_shares(&arguments.node)?;
+        bring_back_archived_lock(&arguments.node)?;
+        return Ok(ExitCode::SUCCESS);
     }
     let mut ledger = open(&arguments.node)?;
     let path = arguments.node.ledger();
@@ -44,6 +46,9 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     void_abandoned_end(arguments)?;
     require_no_end(&arguments.node)?;
     let Some(handover) = ledger.handover() else {
+        if bring_back_archived_lock(&arguments.node)? {
+            return Ok(ExitCode::SUCCESS);
+        }
         // All operators of a stalled ceremony are told to run this, also those whose nodes have called it off in time.
         if has_given_up_a_change(&arguments.node)? {
             terminal::say(
@@ -61,7 +66,26 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         path.display(),
         handover.last_epoch
     ))?;
+    bring_back_archived_lock(&arguments.node)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Brings back a lock with added validators that the node has archived because of a false proof. Returns whether there was one.
+///
+/// This must be the command's last step. While a next lock is in place, a repeated command would not cancel the expiry.
+fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
+    let data = node.data();
+    // Only a node with an archive needs its lock file for this command.
+    if store::ends::abandoned(&data).next().is_none() {
+        return Ok(false);
+    }
+    let is_back = LockRotation::of(&data).bring_back_archived_lock(&data, &node.lock()?)?;
+    if is_back {
+        terminal::say(
+            "The cluster lock with added validators is back in place. The node switches to it by itself.",
+        )?;
+    }
+    Ok(is_back)
 }
 
 /// What the node knows of the end of its lock, with its board. Release 0.2.0 has kept the reports only on the board.
@@ -105,13 +129,6 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     );
     if !arguments.yes {
         terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
-    }
-    // This comes first, because the command finds nothing to do once the end is void. After a crash in between, the node only archives the
-    // lock again.
-    if LockRotation::of(&data).bring_back_archived_lock(&data, &arguments.node.lock()?)? {
-        eprintln!(
-            "The cluster lock with added validators is back in place. The node switches to it when it starts."
-        );
     }
     ends.void(id);
     store::ends::write(&data, &ends)?;
@@ -187,7 +204,7 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
 }
 
 /// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
-fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
+fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {
         require_no_end(node)?;
@@ -197,6 +214,5 @@ fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
         "You have confirmed that the cluster has got no new key shares since the backup. For {}, this node does not wait for all \
          other operators to report its lock. It still watches the chain before it signs: `phalanx status` shows when it is ready.",
         duration(CONFIRMATION_S)
-    ))?;
-    Ok(ExitCode::SUCCESS)
+    ))
 }

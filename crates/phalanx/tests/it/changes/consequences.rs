@@ -154,4 +154,17 @@ fn a_void_change_blocks_no_other_one() {
     );
     assert_eq!(scene.listed(1)[0]["state"], "failed");
     scene.at(1, "suggest remove-operator 0 --yes").well();
+
+    // The false proof has made the node archive a next lock. The command brings it back, although the proof is void already.
+    let lock = Arc::clone(scene.board(1).board.lock());
+    let rotation = store::lock_rotation::LockRotation::of(&store::DataDirectory::at(&scene.node(1)));
+    let added_validators = change::Id(eth::Root([7; 32]));
+    rotation.begin(added_validators, &lock).expect("written");
+    std::fs::create_dir(rotation.output()).expect("made");
+    std::fs::write(rotation.output().join(store::names::LOCK), lock.to_json()).expect("written");
+    let history = store::directory::empty_history().to_json();
+    std::fs::write(rotation.output().join(store::names::SIGNING_HISTORY), history).expect("written");
+    rotation.abandon(added_validators).expect("moved");
+    assert_has(&scene.at(1, "slashing resume --no-new-shares").well().stdout, &["is back in place"]);
+    assert_eq!(rotation.suggestion(), Some(added_validators));
 }
