@@ -137,7 +137,10 @@ fn every_flag_in_the_guides_exists() {
     let about_other_programs = ["clients.md", "eth-docker.md", "kubernetes.md", "mev-boost.md", "reasons.md"];
     let of_other_programs = "beacon-liveness-tracking-enabled check decrypt detach entrypoint follow http-host-allowlist ignore-missing input list \
                              local-block-value-boost locked mode now owner path rm target track-liveness volumes";
-    let own = COMMANDS.into_iter().chain([&["report"][..], &["fleet", "status"]]).flat_map(flags);
+    let own = COMMANDS
+        .into_iter()
+        .chain([&["report"][..], &["fleet", "status"], &["fleet", "restart"]])
+        .flat_map(flags);
     let known: BTreeSet<String> = own.chain(of_other_programs.split(' ').map(str::to_owned)).collect();
     let mut unknown = Vec::new();
     for name in guides().filter(|name| !about_other_programs.contains(&name.as_str())) {
