@@ -57,11 +57,9 @@ impl ChainClient {
             return false;
         }
         let mut error = self.config.client.submit_exit(exit).await.err();
-        if let Some(busy) = &error
-            && is_busy(busy)
-        {
-            let slot_duration = Duration::from_millis(self.config.spec.slot_duration_ms);
-            tokio::time::sleep(busy.pause(BUSY_PAUSE, slot_duration)).await;
+        let slot_duration = Duration::from_millis(self.config.spec.slot_duration_ms);
+        if let Some(pause) = error.as_ref().and_then(|error| pause_if_busy(error, slot_duration)) {
+            tokio::time::sleep(pause).await;
             if !self.is_wanted(key, exit).await {
                 return false;
             }
@@ -172,8 +170,10 @@ impl ChainClient {
     }
 }
 
-/// Whether a beacon node, or a gateway before it, has turned the request away only for the moment.
-fn is_busy(error: &beacon::Error) -> bool {
-    let beacon::Error::Failed { failures, .. } = error else { return false };
-    failures.iter().any(|failure| matches!(failure.problem, Problem::Status { code: 429 | 502 | 503, .. }))
+/// The shortest pause that a busy beacon node, or a gateway before it, asks for. `None` if none has turned the request away as busy.
+fn pause_if_busy(error: &beacon::Error, slot_duration: Duration) -> Option<Duration> {
+    let beacon::Error::Failed { failures, .. } = error else { return None };
+    let problems = failures.iter().map(|failure| &failure.problem);
+    let busy = problems.filter(|problem| matches!(problem, Problem::Status { code: 429 | 502 | 503, .. }));
+    busy.map(|problem| problem.pause(BUSY_PAUSE, slot_duration)).min()
 }
