@@ -71,7 +71,6 @@ pub async fn read_body(mut answer: Response, max_bytes: usize) -> Result<Vec<u8>
     if answer.content_length().is_some_and(|length| length > max_bytes as u64) {
         return Err(BodyError::TooLarge);
     }
-    // A block keeps this buffer for a slot, so it should neither move while it grows nor end up twice as large as needed.
     let mut body = Vec::with_capacity(answer.content_length().unwrap_or(0) as usize);
     while let Some(chunk) = answer.chunk().await.map_err(BodyError::Broken)? {
         if body.len() + chunk.len() > max_bytes {
@@ -79,6 +78,8 @@ pub async fn read_body(mut answer: Response, max_bytes: usize) -> Result<Vec<u8>
         }
         body.extend_from_slice(&chunk);
     }
+    // A block keeps this buffer for a slot. If the answer stated no length, the buffer may have grown to twice the body's size.
+    body.shrink_to_fit();
     Ok(body)
 }
 
