@@ -254,7 +254,7 @@ impl Metrics {
         registry.register("phalanx_sync_heads_differed", heads, self.heads_differed.clone());
         let fees = "Beacon nodes that have not acknowledged the fee recipients";
         registry.register("phalanx_fee_recipients_unacknowledged", fees, self.unacknowledged_fees.clone());
-        let unsigned = "Validators for which nothing was signed in two epochs, by what should have signed";
+        let unsigned = "Validators for which nothing signs, by what should sign";
         registry.register("phalanx_validators_unsigned", unsigned, self.unsigned.clone());
         registry.register(
             "phalanx_losing",

@@ -59,7 +59,7 @@ impl OwnShares {
     /// ledger lacks.
     ///
     /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then asks all signers in parallel, and stops
-    /// waiting for a dead remote signer soon after the others have answered.
+    /// retrying a remote signer that refuses, soon after the others have answered.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],
