@@ -135,6 +135,7 @@ impl PeerSender {
                 () = self.outbox.arrived() => {}
                 Ok(()) = connected.changed() => {}
                 () = shared.offer_is_due(), if session.is_some() => {}
+                unconfirmed = shared.broken() => self.send_again(unconfirmed),
             }
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures::AsyncReadExt;
 use libp2p::Stream;
 use tokio::time::{Instant, timeout};
 
@@ -114,10 +115,28 @@ impl SharedStream {
             self.keep(message, begun);
             return Outcome::Written;
         }
+        let mut unconfirmed = self.give_up();
+        unconfirmed.push(message);
+        Outcome::Broken(unconfirmed)
+    }
+
+    /// Waits until the stream breaks, and returns the messages that may not have arrived.
+    ///
+    /// A connection can end while another one keeps the session alive. Without this wait, only the next write would show the loss.
+    pub(crate) async fn broken(&mut self) -> Vec<QueuedMessage> {
+        let Some(open) = &mut self.open else { return std::future::pending().await };
+        // The peer never writes to a shared stream, so a read returns only when the stream has ended.
+        let _ = open.stream.read(&mut [0]).await;
+        self.give_up()
+    }
+
+    /// Drops the broken stream, plans the next offer, and returns the messages that may not have arrived.
+    fn give_up(&mut self) -> Vec<QueuedMessage> {
         // After a long time, a circuit through a relay may have made way for a direct connection.
-        let pause = if open.since.elapsed() >= SHORTEST { Duration::ZERO } else { REOPEN_PAUSE };
-        (self.open, self.offer_at) = (None, Some(Instant::now() + pause));
-        Outcome::Broken(self.take_written().into_iter().chain([message]).collect())
+        let has_lasted = self.open.take().is_some_and(|open| open.since.elapsed() >= SHORTEST);
+        let pause = if has_lasted { Duration::ZERO } else { REOPEN_PAUSE };
+        self.offer_at = Some(Instant::now() + pause);
+        self.take_written()
     }
 
     fn keep(&mut self, message: QueuedMessage, now: Instant) {

@@ -224,6 +224,19 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn signatures_on_a_broken_stream_are_sent_again_although_no_further_message_follows() {
+    let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
+    let mut stream = peer.speak("partials", Some("2.0.0")).await;
+    let set = partials(0, 9);
+    let sent = Some(node.host.codec().encode_bundle(&set));
+    node.host.send_partials(To::All, &set, later());
+    assert_eq!(next_frame(&mut stream).await, sent);
+    drop(stream);
+    let mut next_stream = peer.accept("/phalanx/partials/2.0.0").await;
+    assert_eq!(next_frame(&mut next_stream).await, sent);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_false_value_is_named_and_an_unknown_type_of_message_is_not() {
     let (mut node, peer) = host_and_raw_peer(Limits::default()).await;
     let value = duty::Value { hash: attester_value(8).hash, ..attester_value(9) };
