@@ -104,13 +104,23 @@ impl Signers {
             let parts = order.split(|key| assigned.get(key)).into_iter();
             parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
         };
-        let signed = join_all(parts.into_iter().map(|(holders, (places, order))| async move {
-            places.into_iter().zip(self.sign_in_turn(holders, order).await)
+        let has_answering_signer = parts.iter().any(|(holders, _)| self.is_any_answering(holders));
+        let signed = join_all(parts.into_iter().map(|(holders, (places, mut part))| async move {
+            // All signatures of an order leave together, so a signer that hangs must not hold up those that answer.
+            if has_answering_signer && !self.is_any_answering(&holders) {
+                let every_message: Vec<usize> = (0..places.len()).collect();
+                part = part.copy_subset(&every_message, part.until().min(Instant::now() + HELD_BACK));
+            }
+            places.into_iter().zip(self.sign_in_turn(holders, part).await)
         }));
         for (place, signature) in signed.await.into_iter().flatten() {
             results[place] = signature;
         }
         results
+    }
+
+    fn is_any_answering(&self, holders: &[usize]) -> bool {
+        holders.iter().any(|position| self.signers[*position].is_answering())
     }
 
     /// Asks these signers one after the other, each for what is still unsigned. One that was only cut short is asked again later,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use custody::Signer;
+use custody::{Signer, SignerError};
 use eth::SignatureBytes;
 use serde_json::json;
 use signer::{RemoteSigner, Signers};
@@ -85,4 +85,36 @@ async fn a_slow_signer_is_asked_again_when_the_other_is_gone() {
     };
     let (first, second) = (serve(slow_once).await, serve(|_| Reply::Close).await);
     assert_eq!(sign(&pair([&first, &second]).await).await, [Ok(1), Ok(1)]);
+}
+
+/// The order's deadline is an hour away, so the test ends in time only if the silent signer is cut short.
+#[tokio::test]
+async fn a_silent_signer_does_not_hold_up_the_validators_of_another() {
+    let has_listed = std::sync::atomic::AtomicBool::new(false);
+    let silent = Server::start(move |request| {
+        if !request.head.contains("publicKeys") {
+            return Reply::Silence;
+        }
+        if has_listed.swap(true, std::sync::atomic::Ordering::Relaxed) {
+            return answer(503, "");
+        }
+        answer(200, &json!([share(1)]).to_string())
+    })
+    .await;
+    let working = Server::start(|request| match request.head.contains("publicKeys") {
+        true => answer(200, &json!([share(2)]).to_string()),
+        false => signature(2),
+    })
+    .await;
+    let client = |server: &Server| RemoteSigner::new(config(&server.url), &lock(2), spec());
+    let [first, second] =
+        [&silent, &working].map(|server| Arc::new(client(server).expect("a sound address")));
+    first.refresh().await.expect("listed");
+    second.refresh().await.expect("listed");
+    first.refresh().await.expect_err("the signer has stopped answering");
+
+    let signers = Signers::new(vec![first, second]);
+    let signing = signers.sign(reveals(2, 60 * PATIENCE));
+    let results = tokio::time::timeout(PATIENCE, signing).await.expect("the silent signer is cut short");
+    assert!(matches!(results[..], [Err(SignerError::TimedOut { .. }), Ok(_)]), "{results:?}");
 }
