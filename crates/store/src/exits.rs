@@ -208,12 +208,17 @@ impl ExitStore {
     /// Moves the files that record cancelled ("dropped") exits into `successor`, the store of the new key shares. These notes are about
     /// validators, so they stay valid when the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
-        let entries = fs::read_dir(self.notes_directory()).into_iter().flatten().flatten();
-        for note in entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED)) {
+        for note in self.notes() {
             let path = successor.notes_directory().join(note.file_name());
             fs::rename(note.path(), &path).map_err(|cause| Error::Write { path, cause })?;
         }
         directory::sync_directory(&successor.notes_directory())
+    }
+
+    /// Lists the files that record cancelled exits.
+    fn notes(&self) -> impl Iterator<Item = fs::DirEntry> {
+        let entries = fs::read_dir(self.notes_directory()).into_iter().flatten().flatten();
+        entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
     /// Returns the directory with the notes of dropped exits. That is always the directory of partial exits (`names::EXITS`), even for the
@@ -251,6 +256,25 @@ impl ExitStore {
     fn path(&self, key: &GroupKey, epoch: Epoch) -> PathBuf {
         self.directory.join(format!("{key}-{epoch}.json"))
     }
+}
+
+/// Copies the cancellations and the complete exits into the data directory of a changed cluster. Partial exits are left behind, because the
+/// old key shares have signed them.
+///
+/// # Errors
+/// An old file cannot be opened, or a new one cannot be written.
+pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Result<(), Error> {
+    let (old_exits, new_exits) = (ExitStore::complete(old), ExitStore::complete(new));
+    ExitStore::partial(old).require_readable()?;
+    old_exits.require_readable()?;
+    // The cancellations go first, so that a crash cannot leave an exit without its cancellation.
+    for note in old_exits.notes() {
+        write(&new_exits.notes_directory().join(note.file_name()), &[])?;
+    }
+    for (key, exit) in old_exits.by_validator() {
+        new_exits.write(&key, exit)?;
+    }
+    Ok(())
 }
 
 /// Writes a file durably, creating its directory if necessary. Both get the owner of the data directory, so that the node can still use
@@ -313,6 +337,24 @@ mod tests {
         again.delete(&KEY, Epoch(5));
         again.delete(&KEY, Epoch(5));
         assert_eq!(again.load().len(), 1);
+    }
+
+    #[test]
+    fn a_changed_cluster_gets_cancellations_and_complete_exits_but_no_partial_ones() {
+        let places = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let [old, new] = places.each_ref().map(|place| DataDirectory::at(place.path()));
+        copy_to_changed_cluster(&old, &new).expect("there is nothing to copy");
+        ExitStore::partial(&old).store(&set(5));
+        let exit = ExitStore::partial(&old).load()[0];
+        ExitStore::complete(&old).write(&KEY, exit).expect("written");
+        ExitStore::complete(&old).note_dropped(&KEY, Epoch(6)).expect("written");
+        for _ in 0..2 {
+            copy_to_changed_cluster(&old, &new).expect("copied");
+            assert_eq!(ExitStore::partial(&new).load(), []);
+            assert_eq!(ExitStore::complete(&new).load(), [exit]);
+            assert!(ExitStore::complete(&new).is_dropped(&KEY, Epoch(6)));
+        }
+        assert!(ExitStore::complete(&old).is_dropped(&KEY, Epoch(6)), "the old node may still run");
     }
 
     #[test]

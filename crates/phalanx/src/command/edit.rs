@@ -81,6 +81,19 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
                 names::EXIT_RECORD
             );
         }
+        let (old, new) = (common.node.data(), DataDirectory::at(&common.output_dir));
+        if let Err(error) = store::exits::copy_to_changed_cluster(&old, &new) {
+            eprintln!(
+                "warning: repeat any `phalanx exit drop` in the new directory, and copy {} into it: {error}",
+                names::COMPLETE_EXITS
+            );
+        }
+        if let Err(error) = keep_builders(&old, &new) {
+            eprintln!(
+                "warning: copy {} from beside the ledger into the new directory: {error}",
+                names::BUILDERS
+            );
+        }
     }
     print_result(made.as_ref(), &plan, common)?;
     Ok(ExitCode::SUCCESS)
@@ -99,6 +112,14 @@ fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<store::Error>> 
 fn keep_exit_record(common: &EditFlags) -> Result<(), Box<store::Error>> {
     let record = store::exit_record::read(&common.node.data())?;
     Ok(store::exit_record::add(&DataDirectory::at(&common.output_dir), &record)?)
+}
+
+/// Every operator starts with a new directory, so no peer would know the list of builders unless it is copied.
+fn keep_builders(old: &DataDirectory, new: &DataDirectory) -> Result<(), Box<store::Error>> {
+    if old.path(names::BUILDERS).exists() && !new.path(names::BUILDERS).exists() {
+        store::builders::write(new, &store::builders::read(old))?;
+    }
+    Ok(())
 }
 
 fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {

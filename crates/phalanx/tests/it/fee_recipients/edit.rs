@@ -108,10 +108,19 @@ fn the_last_fee_recipient_survives_more_validators() {
 }
 
 #[test]
-fn the_last_fee_recipient_survives_the_removal_of_an_operator() {
+fn the_last_fee_recipient_the_builders_and_a_dropped_exit_survive_the_removal_of_an_operator() {
     let scene = changed_twice();
+    let builders = r#"{"timestamp":1798000000,"builders":[]}"#;
+    fs::write(scene.node(0).join("builders.json"), builders).expect("written");
+    let dropped = format!("exits/{}-any.dropped", keys(&scene.node(0), 0).0);
+    fs::create_dir(scene.node(0).join("exits")).expect("a directory");
+    fs::write(scene.node(0).join(&dropped), "").expect("written");
+
     let what = ["remove-operators", "--operator-enrs-to-remove", &last_operator(&scene)];
     keeps_the_last_change(&scene, &[0, 1, 2], &what);
+    let result = scene.place.path().join("result0");
+    assert_eq!(fs::read_to_string(result.join("builders.json")).expect("it is copied"), builders);
+    assert!(result.join(&dropped).exists());
 }
 
 #[test]
