@@ -119,7 +119,10 @@ impl UnconfinedReason {
 
 /// Returns the error that `--require-confinement` conflicts with another setting.
 fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
-    Error::Setting { flag: "--require-confinement", why: format!("without it, {reason}") }
+    Error::Setting {
+        flag: "--require-confinement",
+        why: format!("it conflicts with another setting: {reason}"),
+    }
 }
 
 impl fmt::Display for UnconfinedReason {
@@ -186,7 +189,8 @@ mod tests {
         assert_eq!(without_the_means(&config), Ok(Some(UnconfinedReason::System("it cannot".to_owned()))));
         let required = Config { requires_confinement: true, ..config.clone() };
         assert!(without_the_means(&required).is_err_and(|why| why.contains("--require-confinement")));
-        assert!(without_the_means(&Config { confines: false, ..required }).is_err());
+        let conflict = without_the_means(&Config { confines: false, ..required }).expect_err("they conflict");
+        assert!(conflict.contains("conflicts with") && conflict.contains("--confine=false"), "{conflict}");
 
         note_confinement(&config.data).expect("written");
         let refusal = without_the_means(&config).expect_err("it has run confined");

@@ -21,8 +21,8 @@ pub(crate) enum Slashing {
     ///
     /// --slashed releases the brake, which has stopped all validators because one was slashed. The node may run.
     ///
-    /// --no-new-shares goes on with the present key shares. A failed ceremony cancels their expiry automatically, so this is for a ceremony
-    /// that cannot, because its journal is lost. It is also for a restored node that cannot reach all other operators while the cluster
+    /// --no-new-shares goes on with the present key shares, and cancels their expiry. Use it after a key ceremony that has given no
+    /// operator a new lock, with the node stopped. It is also for a restored node that cannot reach all other operators while the cluster
     /// stands still; that node may run.
     Resume(SlashingResume),
 }

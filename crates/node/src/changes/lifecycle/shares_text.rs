@@ -110,7 +110,7 @@ impl Surroundings<'_> {
         // `GIVE_UP` is the command that abandons a change and keeps the old shares. The change has finished, so advise it only to operators
         // who had already abandoned the change before then.
         let if_abandoned_before = format!(
-            "Only if you have given that change up yourself, and the cluster goes on with the old shares, run {GIVE_UP} instead."
+            "There is one exception. If you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}."
         );
         match remedy {
             Remedy::SettleCeremony => format!(
