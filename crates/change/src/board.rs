@@ -93,9 +93,8 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports of a new lock, with those about the most-reported change last.
-    ///
-    /// If a faulty operator has reported several changes, [`Ends`] keeps only its last report, so the most-reported change wins.
+    /// Returns the operators' reports of a new lock, sorted so that the most-reported change comes last. [`Ends`] keeps each operator's
+    /// last report, so that change wins if an operator has reported several.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -210,14 +209,12 @@ impl Board {
             if proposed.changes_lock() {
                 return true;
             }
-            // Other changes, such as fees, wait for this ceremony unless it has failed.
-            let is_ceremony_running = state == State::Agreed;
-            let has_ceremony_succeeded = state == State::Done;
-            return is_ceremony_running || has_ceremony_succeeded;
+            // Other changes wait while the ceremony runs, and after it succeeds.
+            return matches!(state, State::Agreed | State::Done);
         }
         match state {
-            // Once this node has sent its signatures, it is free to approve other changes. Otherwise a peer that never signs would block
-            // them all.
+            // An approval binds this node only until it has sent its signatures. Otherwise one peer that never signs would block every
+            // later change.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -242,7 +239,7 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
 
-    /// Undoes [`Board::note_consent`]. Call this when the operator's consent file is deleted, because the suggestion is closed.
+    /// Undoes [`Board::note_consent`]. Call this after deleting the consent file of a closed suggestion.
     pub fn drop_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
@@ -364,8 +361,8 @@ impl Board {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // Only a suggestion of exit files has a `recipient`. Its author releases the signatures from the command line, after writing the
-        // files. So the author's node must not release them.
+        // A `recipient` means that the exits go into files. The author's command releases the signatures once the files are written, so the
+        // author's node must not.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;

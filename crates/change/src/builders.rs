@@ -30,8 +30,8 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` merely pads an input of up to 32 bytes, which would reveal the data. The prefix `DOMAIN` makes the input long enough
-        // to be hashed.
+        // `hash_bytes` does not hash inputs of 32 bytes or less: it returns them padded. `DOMAIN` makes the input longer, so the data stays
+        // hidden.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -49,10 +49,8 @@ impl PeerReports {
         self.reports.insert(peer, report);
     }
 
-    /// Returns the newest valid list that is newer than `own` and that enough peers report, in a cluster of `nodes` nodes.
-    ///
-    /// At least f + 1 peers must report the list, so that one of them is honest. Where f = 0, two peers are still required. So a single
-    /// peer can never make the cluster trust a builder of its choice.
+    /// Returns the newest valid list that enough peers report, if it is newer than `own`. Enough means f + 1, and at least two, so that no
+    /// single peer can make the cluster trust a builder.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);

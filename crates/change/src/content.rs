@@ -309,7 +309,6 @@ impl Content {
     /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed. `created` is the time of
     /// the suggestion, in Unix seconds.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
-        // The signers of such a change are the validators, because each signs a registration or an exit.
         let validator_positions = self.signers();
         check_validator_positions(&validator_positions, lock)?;
         if let Content::ExitFiles { recipient: encryption_key, .. } = self {
@@ -325,8 +324,10 @@ impl Content {
         Ok(())
     }
 
-    /// Whether the changes conflict, so that an operator can approve only one at a time. A new lock conflicts with every change, because it
-    /// cancels all other suggestions. Two lists of builders, or two fee changes for one validator, would overwrite each other.
+    /// Whether the changes conflict, so that an operator can approve only one at a time.
+    ///
+    /// A change that makes a new lock conflicts with all others, because it cancels them. Two builder lists conflict, as do two fee changes
+    /// for one validator.
     pub fn conflicts_with(&self, other: &Content) -> bool {
         if self.changes_lock() || other.changes_lock() {
             return true;

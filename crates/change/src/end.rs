@@ -64,7 +64,7 @@ pub struct End {
     pub id: Id,
 }
 
-/// The proofs that a node holds that a cluster lock was replaced, for the lock it still runs and for earlier ones.
+/// Proofs that a cluster lock was replaced. Covers the node's present lock and earlier ones.
 #[derive(Clone, Debug)]
 pub struct Ends {
     key: NodeKey,
@@ -134,16 +134,15 @@ struct StoredLock {
 }
 
 impl Reports {
-    /// Returns the [`End`] of `lock`, if enough operators report the same one. If both an addition of validators and a change of key shares
-    /// are proven, returns the change of key shares.
+    /// Returns the proven [`End`] of `lock`. A proof needs f + 1 equal reports, and at least two in a cluster of three or more.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // A cluster of three has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Every
-        // ceremony has at least two of the three operators, and each participant reports. So two reports are always available.
+        // Tolerate one liar even with three nodes (f = 0), or one stolen node key could stop the other two. The two reports that this needs
+        // always exist: a ceremony has at least two participants.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
-        // `End`s sort by `last_epoch`, which is `Some` only if the change replaced the key shares. So `max` prefers such a change.
+        // Prefer a change that replaced the key shares: only its `last_epoch` is `Some`, which sorts above `None`.
         reported_ends().filter(is_proven).max()
     }
 
@@ -200,7 +199,7 @@ impl Ends {
         ends
     }
 
-    /// Verifies and adds a single report, and ignores an invalid one. In a batch, one invalid report would discard the others too.
+    /// Adds the report if it is valid. Reports are added one at a time, so that an invalid one does not discard the rest.
     fn add_report_if_valid(&mut self, report: &Statement) {
         let _ = self.take(std::slice::from_ref(report));
     }
@@ -274,8 +273,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the shares of an earlier lock. These can also be the current shares, because adding validators keeps the
-    /// shares.
+    /// Whether `announced` matches the shares of an earlier lock. Also true for the current shares if an earlier lock had them: adding
+    /// validators keeps the shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -350,8 +349,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A conflicting report from a faulty operator can keep the reports we hold from forming a proof. So replace them with `offered`
-            // if that proves more: no proof < added validators < new key shares.
+            // A faulty operator's held report can block a proof. So overwrite held reports if `offered` is the stronger proof. A proof of
+            // new key shares is stronger than one of added validators.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -381,8 +380,8 @@ impl Ends {
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The suggestion's hash does not cover its signature, so verify the signature too. Otherwise a peer could make this node store
-        // megabytes in that field.
+        // The reports prove only the suggestion's ID, which does not cover the signature. Verify the signature, or a peer could send
+        // megabytes of junk in its place.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -417,7 +416,7 @@ impl Ends {
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
     ///
-    /// Used for a peer that cannot dial us: it lists the `asked` locks in its answer to our request, and we then send it the proofs.
+    /// A peer that cannot dial us puts `asked` into its reply to one of our requests.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -442,7 +441,7 @@ impl Ends {
         former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
     }
 
-    /// Returns the locks whose key shares are not known to be replaced. Peers may have the missing proofs.
+    /// Returns the locks for which this node has no proof that their key shares were replaced. Peers might have one.
     ///
     /// The latest lock comes first. The list has at most `MAX_ASKED_LOCKS` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
@@ -453,8 +452,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about each lock whose key shares are not known to be replaced. It also asks about its present lock if a change is
-    /// proven, but it is not yet known whether that change removed this operator.
+    /// The node asks about each lock whose key shares are not known to be replaced. After a proven change, it keeps asking about the
+    /// present lock until it knows whether this operator was removed.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -464,19 +463,20 @@ impl Ends {
         locks
     }
 
-    /// Returns true if a proven change may have removed this operator without this node knowing.
+    /// Whether a change is proven, but this node cannot tell if it removed this operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has signed a report of new key shares, it took part in the ceremony. So it knows who was removed.
         let has_reported_new_shares = present.position(&self.node).is_some_and(|me| {
-            present_reports.by_key.contains_key(&ReportKey { operator: me.0, replaces_shares: true })
+            let own_report = ReportKey { operator: me.0, replaces_shares: true };
+            present_reports.by_key.contains_key(&own_report)
         });
         if has_reported_new_shares {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // Only the suggestion (in `removals`) says who was removed. A faulty peer or release 0.4.0 can withhold it. Without it, assume that
-        // this operator might have been removed.
+        // Only the suggestion says who was removed, and a peer that is faulty or runs release 0.4.0 might not send it. If it is missing,
+        // assume that this operator might have been removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }

@@ -21,8 +21,8 @@ pub struct Question {
     lock: Root,
     /// The statements that the asking node already has: their authors, by suggestion and kind.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Release 0.3.0 and earlier drop them and so always seem to
-    /// lack them. Without this flag, every answer to such a node would include them again.
+    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so without
+    /// this flag every answer would resend them.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.
@@ -52,8 +52,7 @@ impl Question {
         }
     }
 
-    /// Whether this question's sender has a statement that the sender of `other` lacks. Each question lists the statements that its sender
-    /// has.
+    /// Whether `self` lists a statement that `other` does not.
     ///
     /// Always false if the two questions are for different locks.
     pub fn has_more_than(&self, other: &Question) -> bool {
@@ -83,8 +82,7 @@ impl Question {
                 if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // The size is checked before a statement is added, so the last statement may overshoot. No statement is larger than
-                // `STATEMENT_BYTES`, so an answer stays below twice that size.
+                // Stop once the answer has reached the size of the largest statement. It therefore stays below `2 * STATEMENT_BYTES`.
                 if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
                     return answer;
                 }
@@ -98,8 +96,8 @@ impl Question {
 
     /// Returns the suggestions that the asking node can accept, in the order in which their statements go into an answer.
     ///
-    /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. An answer has a
-    /// size limit. In this order, a faulty author's new, unapproved suggestions come last, so they are the ones cut off.
+    /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. So if an answer
+    /// hits its size limit, a faulty author's unapproved suggestions are cut first.
     fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
         let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();

@@ -94,8 +94,8 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Group the holders that are described by the same sentence, such as all former operators. The map's key is that sentence,
-        // formatted for 0 validators.
+        // Group holders that have the same description, such as all former operators. The key uses a dummy count of 0, so that the count
+        // does not split a group.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -114,7 +114,7 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who may hold signed exits because of this suggestion, or `None` if there is nothing to record yet.
+    /// Returns who might have obtained signed exits through this suggestion, or `None` if there is nothing to record yet.
     ///
     /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
@@ -127,13 +127,12 @@ impl Holder {
         if !makes_exit_files {
             return None;
         }
-        // The author sends its own signatures only after writing the files. So if this operator is the author and has not sent them, no
-        // files exist yet.
+        // The author writes the exit files first, and then sends its signatures. So if we are the author and have sent no signatures, no
+        // exit files exist.
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The suggestion's author can have the complete exits if we have sent the author our signatures, or if the author and the other
-        // signers reach the threshold.
+        // The author might already hold complete exits: either we sent it our signatures, or it reaches the threshold without us.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;

@@ -1,7 +1,6 @@
 //! An operator can cancel ("drop") a pending exit. This module keeps the node from publishing such an exit.
 //!
-//! When this node is restarted or restored, its peers send their partial signatures again. A threshold of these signatures would complete
-//! the exit even without this node's share.
+//! Deleting our own partial signature is not enough: after a restart the peers resend theirs, and those alone can reach the threshold.
 
 use cluster::GroupKey;
 use eth::Epoch;

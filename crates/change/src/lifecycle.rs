@@ -45,10 +45,9 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The key shares' expiry epoch, as last sent to the ledger from the operators' reports. Avoids sending the same epoch twice.
+    /// The expiry epoch that the operators' reports prove, as last sent to the ledger. Prevents sending it twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch that the previous step sent to the ledger after a newer lock was recovered from a backup. Kept so that it is not
-    /// sent twice.
+    /// The expiry epoch from a recovered lock, once sent to the ledger. Prevents sending it twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -128,8 +127,7 @@ impl Lifecycle {
     /// Tells the ledger to refuse everything after the last epoch of the key shares. Otherwise old and new shares could both sign in one
     /// epoch.
     ///
-    /// That epoch has two sources: the operators' reports, and a next lock that was recovered from a backup. For each source, the ledger is
-    /// told only when the epoch changes.
+    /// The last epoch comes from the operators' reports or from a recovered next lock. The ledger is told only when it changes.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.ends.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -164,8 +162,8 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Send `PassBrake` even if the engine already knows. A recording of the engine's inputs may start after the slashing, and its
-        // replay needs this input to halt.
+        // Send every change of the stored brake, even if the engine has already halted. Otherwise the replay of a recording that began
+        // after the slashing would not halt.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -228,8 +226,8 @@ impl Lifecycle {
 
     /// Stops the engine from signing while more than f peers announce unknown key shares, and lets it resume afterwards.
     ///
-    /// While the engine is stopped, a proof may arrive that this node's shares expire. In that case, the engine stays stopped until the
-    /// ledger has stored the expiry. Otherwise expired shares could sign in between.
+    /// If this node learns meanwhile that its shares expire, the engine stays stopped until the ledger has stored the expiry, so that
+    /// expired shares never sign.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.ends.last_epoch().is_some();
@@ -239,7 +237,6 @@ impl Lifecycle {
         let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
         if must_stop != self.is_engine_stopped {
             self.is_engine_stopped = must_stop;
-            // This action stops the engine if `must_stop` is true, and resumes it otherwise.
             step.actions.push(Action::PassContradiction(must_stop));
         }
     }
@@ -247,8 +244,8 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// A restored node signs once peers attest with the same shares. But an expiry could have been set after the backup, so a peer counts
-    /// only if it is known to have none. If our ledger has the expiry, it enforces it, and all peers count.
+    /// The shares might have been given an expiry after the backup was made. So doubt each peer that has stored an expiry or has not
+    /// reported yet. If our own ledger has the expiry, doubt no one: the ledger enforces it.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -273,7 +270,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // Only a ceremony gives shares an expiry epoch. If peers' shares have one, ours might have been replaced too.
+        // `has_promised`: the peer's shares have a last epoch. So the peer has been in a ceremony, which might have replaced our shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -307,7 +304,7 @@ impl Lifecycle {
     /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
     /// store.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        // While the next lock is unreadable, the peers' parcels for that lock would look outdated and be deleted.
+        // Delete nothing while the next lock is unreadable: the peers' parcels for it would wrongly look outdated.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
@@ -328,7 +325,7 @@ impl Lifecycle {
         }
     }
 
-    /// Emits the action that makes a *parcel*, an encrypted copy of this lock's key shares, unless the existing parcel is up to date.
+    /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
     ///
     /// The parcel is encrypted to the backups' public keys, so adding or discarding a backup can make the parcel outdated.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
@@ -356,7 +353,7 @@ impl Lifecycle {
         let Disk { node_state, has_secret, .. } = facts.disk;
         let is_lock_replaced = facts.ends.end().is_some();
         let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
-        // `is_restored` is true only while the checks after a restore are pending.
+        // A node counts as restored only while its checks after the restore are pending.
         let are_checks_pending = node_state.is_restored();
         let is_restore_complete = is_lock_current && !are_checks_pending;
         if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
@@ -476,7 +473,7 @@ impl Lifecycle {
         let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
-            // The cluster can never spare this node, so postponing is pointless. All postponements count as used up.
+            // The cluster misses the threshold whenever this node restarts, so do not postpone the restart.
             first_turn.postponements = MAX_POSTPONEMENTS;
         }
         let mut turn = self.restart.unwrap_or(first_turn);
@@ -546,8 +543,9 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the peer's announced hash of its key shares, if it differs from ours. After `phalanx edit`, a peer might run a second node with
-/// the new shares (`second_shares`). Ignore that hash if this node took part in the edit, because the difference is then expected.
+/// Returns the hash of the peer's key shares, if it differs from ours.
+///
+/// `second_shares` is the hash of a second node that the peer runs after `phalanx edit`. It counts only if this node missed that edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -569,7 +567,7 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the node's next key shares take over, if the node has such shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The next lock is unreadable, so take its epoch from the operators' reports, or else from the ledger's promise.
+        // The next lock is unreadable. Use the last epoch that the operators have proven, or else the one that the ledger has promised.
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch
@@ -577,8 +575,7 @@ fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
 
 /// Returns whether the deadline has come.
 ///
-/// Always overwrites `step.wake`, the time of the next step: with the deadline if it is still ahead, and with `None` if nothing is left to
-/// wait for.
+/// Sets `step.wake` to the deadline if that is still ahead, and to `None` otherwise.
 fn poll_deadline(deadline_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
     let deadline = Time(deadline_ns);
     if deadline > facts.now {

@@ -57,9 +57,9 @@ pub enum History {
 /// Why a node waits for the doppelganger check before it signs. Each variant is a danger that the check has to rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Another validator client may still sign with the whole keys from which the shares were split.
+    /// Another validator client might still be signing with the whole keys.
     OtherClient,
-    /// The cluster may have replaced the key shares that were restored from the backup.
+    /// The cluster might have replaced the key shares that were restored from the backup.
     RestoredShares,
 }
 
@@ -109,8 +109,7 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// A node with unused shares may skip the rollback check until their first slot ends. Returns the time from which its ledger is
-    /// trusted, or `None` after that slot.
+    /// Returns the time from which the ledger is trusted without a rollback check, or `None` once the new shares' first slot is over.
     ///
     /// An `UnusedShares` exists only for shares that no process has used. So the node cannot have forgotten a signature or a consensus
     /// message.
@@ -123,7 +122,7 @@ impl UnusedShares {
         if now.0 >= end_of_first_slot {
             return None;
         }
-        // Backdate the start to before the first slot, so that the node performs that slot's duties.
+        // Trust the ledger from just before the new shares' first slot, so that the node performs that slot's duties.
         let just_before_first_slot = Time(begin - 1);
         Some(now.min(just_before_first_slot))
     }
@@ -137,7 +136,7 @@ impl NodeState {
             Markers { is_after_charon: true, .. } => History::AfterCharon,
             _ => History::Own,
         };
-        // The node waits while a doppelganger check is under way. The marker file `keys-watched` exists for that time.
+        // The marker file `keys-watched` exists during a doppelganger check, and makes the node wait.
         let wait = if !markers.are_keys_watched {
             None
         } else if history == History::Restored {

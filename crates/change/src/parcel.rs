@@ -47,11 +47,10 @@ impl Generation {
         }
     }
 
-    /// Whether a node may switch from `present` to `self`. `present_expiry` is the last epoch of the present key shares, if the operators'
-    /// reports prove one.
+    /// Whether a node may switch from `present` to `self`. `present_expiry` is the proven last epoch of `present`'s key shares, if any.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // `self` does not replace the present key shares. So it is useless if they expire, or if it adds no validators.
+            // Same key shares: switch only if `self` adds validators and the shares do not expire.
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
@@ -125,8 +124,8 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// Backups of `lock` are included only if a parcel exists and there is no other recipient. That parcel must be overwritten, because a
-    /// discarded backup could still decrypt it.
+    /// Exception: if all other backups were discarded, their keys still open the existing parcel. To overwrite it, encrypt a new one to the
+    /// backups of `lock`.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
@@ -162,16 +161,15 @@ pub struct Label {
 }
 
 impl Label {
-    /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks, and `all` has the labels of all
-    /// its parcels.
+    /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks. `all` lists the parcels that the
+    /// node stores.
     ///
-    /// Keep a parcel of a former lock until its sender leaves the cluster or sends a parcel of the present lock. If the sender loses its
-    /// present shares before that, the former shares may be the only way to recover the keys.
+    /// A former lock's parcel might be the only backup of its sender's shares, so keep it until the sender sends a current parcel or
+    /// leaves.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
-        self.is_of(present)
-            || next.is_some_and(|next| self.is_of(next))
-            || (present.nodes.contains(&self.node) && !is_replaced)
+        let is_senders_only_backup = present.nodes.contains(&self.node) && !is_replaced;
+        self.is_of(present) || next.is_some_and(|next| self.is_of(next)) || is_senders_only_backup
     }
 
     /// Whether the parcel belongs to this lock, and to one of the lock's operators.
@@ -182,7 +180,7 @@ impl Label {
 
 /// A parcel that is signed by the node named in its label. Its JSON is the same on the wire and on disk.
 ///
-/// The inner value has the fields as they were parsed. It is wrapped in this type only if its signature is valid.
+/// Deserializing verifies the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unverified")]
 pub struct Parcel(Unverified);
@@ -210,7 +208,7 @@ impl TryFrom<Unverified> for Parcel {
 }
 
 impl Parcel {
-    /// Signs encrypted shares with the key of the label's node.
+    /// Signs encrypted shares. `key` must belong to the node that `label` names.
     pub fn sign(label: Label, content: Vec<u8>, key: &NodeKey) -> Parcel {
         Parcel(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }

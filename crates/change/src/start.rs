@@ -62,8 +62,7 @@ pub enum FirstUse {
     /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. If that file stayed, a later
     /// start would skip the rollback check although the shares have signed.
     Begin {
-        /// If this is `Some`, the node skips the rollback check, and counts as running since this time. See
-        /// [`UnusedShares::trusted_since`].
+        /// If `Some`, the node skips the rollback check, and treats this time as its start time. See [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
     },
 }
@@ -75,7 +74,7 @@ impl FirstUse {
         if now < moment {
             return FirstUse::WaitUntil(moment);
         }
-        // A node that starts in time for the shares' first slot is trusted, and skips the rollback check.
+        // `trusted_since` is set only if the node has not missed the shares' first slot. The node then skips the rollback check.
         FirstUse::Begin { trusted_since: shares.trusted_since(now, spec) }
     }
 }
@@ -111,8 +110,7 @@ impl Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =
             circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
-        // `can_trust_ledger` is false after a restore or a takeover from Charon. Such a ledger lacks signatures, so it always gets the
-        // rollback check.
+        // After a restore or a takeover from Charon, the ledger lacks signatures, so the rollback check always runs.
         let trusts_ledger = is_ledger_presumed_complete && node_state.can_trust_ledger();
         let watch = node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
         Precautions { trusts_ledger, watch, is_restored: node_state.is_restored() }

@@ -31,7 +31,7 @@ pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
 
 /// Returns how many epochs it takes, at most, until all running nodes have switched to a lock with more validators.
 pub fn max_switch_epochs(nodes: usize) -> u64 {
-    // After the ceremony ends, the node's turn to restart comes once in `nodes` epochs. It can skip up to `MAX_POSTPONEMENTS` turns.
+    // Each node gets a turn to restart every `nodes` epochs, and can skip up to `MAX_POSTPONEMENTS` turns.
     let turns_per_node = MAX_POSTPONEMENTS + 1;
     CEREMONY_WAIT_EPOCHS + (turns_per_node * nodes) as u64
 }

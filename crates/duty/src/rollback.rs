@@ -24,7 +24,7 @@ use links::Links;
 use own_duplicates::{OwnDuplicates, REPORT_TIMEOUT_SLOTS};
 use trust::{Clearance, Trust};
 
-/// The highest signatures seen from one node: for each validator, the source and target epochs of attestations and the slot of blocks.
+/// For each validator, the highest source epoch, target epoch and block slot that one node was seen to sign.
 pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 
 /// The watermarks of each peer.
@@ -58,9 +58,9 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The timestamp in the peer's last reply to the sender. Echoing it proves that the sender was running at that time.
+    /// The timestamp of the last reply that the sender got from the recipient. It proves that the sender was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender asks the receiver for the sender's highest signatures, to check its own ledger against them.
+    /// Whether the sender wants to know the highest signatures that the recipient has seen from it. It checks its ledger against them.
     pub asks: bool,
 }
 
@@ -76,7 +76,7 @@ pub struct WatermarkReply {
     /// The time since which the querying node's messages have arrived at the replying peer without a gap. Older releases do not report
     /// this.
     pub linked_since: Option<Time>,
-    /// The oldest other running process of the querying node.
+    /// If the querying node runs more than once, the oldest of its other processes.
     pub duplicate: Option<InstanceId>,
 }
 
@@ -138,7 +138,7 @@ impl RollbackCheck {
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// Peers resend their signatures of the last `max_downtime_ns`, so a shorter downtime leaves no gap in our record.
+    /// If this node was down for at most `max_downtime_ns`, peers resend every signature that it missed.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -165,7 +165,7 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two timestamps from the peer's reply. The peer has seen everything that this node signed after both of them.
+    /// Stores two times from the peer's reply. The peer has seen everything that this node signed since the later of the two times.
     ///
     /// - `peer_recording_since`: when the peer began to record signatures.
     /// - `linked_since`: since when the peer has received all of this node's messages.
@@ -176,7 +176,7 @@ impl RollbackCheck {
         linked_since: Option<Time>,
         clocks_agree: bool,
     ) {
-        // An older release does not report `peer_recording_since`, so the start of the peer's process stands in.
+        // Older releases do not report `peer_recording_since`. Use the start time of the peer's process instead.
         let peer_process_start = self.peers_began.get(&peer).copied();
         // A time from the peer's clock is useless if that clock disagrees with the local clock.
         let recording_since = if clocks_agree { peer_recording_since.or(peer_process_start) } else { None };
@@ -208,7 +208,7 @@ impl RollbackCheck {
         raise(&mut self.foreign, key, highest);
     }
 
-    /// Whether signing `what` may be slashable together with a signature that another process has made with this node's key shares.
+    /// Whether `what` could conflict with a message that another process has signed with this node's key shares.
     pub(crate) fn conflicts_with_other_process(&self, key: &GroupKey, what: Signable) -> bool {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
@@ -254,8 +254,8 @@ impl RollbackCheck {
 
     /// Returns the periodic query for a peer.
     ///
-    /// `echo` repeats the timestamp of the peer's last reply, so the peer can detect two running copies of this node. `asks` is true until
-    /// the peer has reported the highest signatures it has seen from this node.
+    /// `echo` is the timestamp of the peer's last reply. It proves that this process was running then, which lets the peer see when two
+    /// copies overlap. `asks` requests this node's watermarks, until the peer has sent them.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -301,8 +301,8 @@ impl RollbackCheck {
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
-        // An attestation with an early source could surround a lost attestation. It has to wait until the chain justifies a later
-        // checkpoint. This wait is recorded, so that the node's status can show it.
+        // An attestation with an early source could surround a lost one, so signing waits until a later checkpoint is justified. Record the
+        // wait for the status.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }
@@ -322,8 +322,7 @@ impl RollbackCheck {
             Clearance::Nothing => true,
             Clearance::Above(lost_signatures, _) => {
                 let could_be_double_vote = epoch <= lost_signatures.last_target();
-                // A new attestation could surround an attestation that the ledger has lost, until the justified epoch reaches the lost
-                // attestation's source.
+                // Until the justified epoch reaches a lost attestation's source, a new attestation could surround the lost one.
                 let could_be_surround_vote = self.awaits_justification;
                 could_be_double_vote || could_be_surround_vote
             }

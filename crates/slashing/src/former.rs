@@ -8,7 +8,7 @@ use crate::{AttestationEpochs, Signable, Watermark};
 /// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
 /// ledger was lost or restored.
 ///
-/// The slot is at most the next slot, the target at most that slot's epoch, and the source is below the target.
+/// Let S be the slot after the restart. Earlier blocks have a slot ≤ S. Earlier attestations have a target ≤ epoch(S), and a lower source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormerSignatures {
     slot: Slot,
@@ -45,9 +45,8 @@ impl FormerSignatures {
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
-                // A higher target rules out a double vote. A source at or above every old source rules out a surround vote.
-                let highest_old_source = self.first_source();
-                target > self.last_target() && source >= highest_old_source
+                // A higher target rules out a double vote. `first_source` is the lowest safe source: no old attestation has a higher one.
+                target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),
         }
@@ -56,8 +55,8 @@ impl FormerSignatures {
     /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses a target or slot at or below
     /// the floor.
     ///
-    /// The floor includes [`last_target`](Self::last_target) once that epoch is over, and [`last_slot`](Self::last_slot) once that slot is
-    /// over. So the floor never refuses a duty that is still current.
+    /// The floor rises to [`last_target`](Self::last_target) only after that epoch has ended, and to [`last_slot`](Self::last_slot) only
+    /// after that slot has ended. So the floor never refuses a duty that is still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // Leave the source unrestricted: when justification stalls, valid votes have an old source.

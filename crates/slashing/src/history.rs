@@ -127,8 +127,8 @@ impl History {
         self.assert_sound();
     }
 
-    /// Asserts that the records are sorted and pruned, and have a floor. [`record`](History::record) ensures this for any input, so the
-    /// contents of a stored ledger cannot make the assertions fail.
+    /// Asserts that the records are sorted and pruned, and have a floor. A damaged ledger file cannot trigger these assertions:
+    /// [`History::record`] sorts and prunes whatever it is given.
     fn assert_sound(&self) {
         assert!(self.votes.is_sorted() && self.blocks.is_sorted(), "records are out of order");
         assert!(
@@ -143,8 +143,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // Prune all records with these epochs together. If their signing roots differ, the ledger refuses to repeat any of them, but a
-            // sole survivor could be signed again.
+            // Records with the same epochs but different roots block each other from being signed again. Remove them together, or the last
+            // one would be unblocked.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -161,8 +161,7 @@ impl History {
         }
     }
 
-    /// Raises the floor, and never lowers it. The floor refuses only new messages. A message whose record and signing root are still kept
-    /// can be signed again.
+    /// Raises the floor; never lowers it. A message below the floor can still be signed again if its signing root is on record.
     pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
         let current = Watermark::from(self.floor);
         let raised = current.raised_to(at_least.into());
@@ -218,7 +217,7 @@ impl History {
         self.conflict_with(record, is_different_message)
     }
 
-    /// Returns the slashing condition that `record` breaks, alone or together with a retained record that `is_compared` selects.
+    /// Returns the slashing condition that `record` breaks, if any. Compares it only with the records that `is_compared` accepts.
     fn conflict_with(&self, record: &Record, is_compared: impl Fn(&Record) -> bool) -> Option<Refusal> {
         if let Signable::Attestation { source, target } = record.what
             && source > target
@@ -282,7 +281,7 @@ pub(crate) fn check_in_range(number: u64) -> Result<(), Refusal> {
 /// Inserts the element into a sorted vector, unless the vector already contains it.
 fn insert<T: Ord>(sorted: &mut Vec<T>, element: T) {
     if let Err(place) = sorted.binary_search(&element) {
-        // A vector normally doubles its capacity. Pruning limits the length, so half of that memory would never be used.
+        // Grow by one instead of doubling: pruning caps the length, so spare capacity would be wasted.
         sorted.reserve_exact(1);
         sorted.insert(place, element);
     }

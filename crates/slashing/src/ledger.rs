@@ -59,8 +59,8 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// For each validator, the watermark of what other processes have signed: the ledger's contents when this process started, raised by later
-/// imports and peers' reports. Any record above this watermark was permitted by this process.
+/// Each validator's watermark of what other processes signed. It starts at the ledger's watermark at startup. Only imports and peers'
+/// reports raise it. Any record above this watermark was permitted by this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -282,9 +282,9 @@ impl<S: Store> Ledger<S> {
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: the stored source is more than one epoch below the stored target. One peer's report can raise the target, but
-    ///   the source needs f + 1, so the source may be too low. Nothing is written; the caller should check whether any peer reports a
-    ///   higher source.
+    /// - *Possibly behind*: the stored source might be too low, because one peer can raise the target but only f + 1 peers can raise the
+    ///   source. The sign is a gap of more than one epoch between source and target. Nothing is written; the caller should check whether
+    ///   any peer reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -317,8 +317,8 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators that another process of this node must have signed for: their `seen` watermark is above the ledger's records
-    /// from startup and from later reconciliations.
+    /// Returns the validators whose `seen` watermark is above the records that this process loaded or reconciled. Another process of this
+    /// node must have made those signatures.
     ///
     /// Unlike [`behind`](Ledger::behind), this ignores what this process has signed, because a newer record would hide a missing older one.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
@@ -329,19 +329,18 @@ impl<S: Store> Ledger<S> {
     /// Compares the highest slot and epochs that other processes have signed (`seen`) with the [`Inherited`] watermarks. Ignores what this
     /// process has recorded: a newer record could hide that the ledger lacks an older signature.
     ///
-    /// Returns one comparison for each known validator. The ledger is behind only where [`Behind::is_certain`] is true.
+    /// Returns a [`Behind`] for every known validator, even if the ledger is up to date. Filter with [`Behind::is_certain`].
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
     }
 
-    /// Returns the validators whose `seen` watermark is above everything that the ledger has recorded.
+    /// Returns the validators for which `seen` has a higher source, target or slot than the ledger.
     pub fn behind(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let mut behind = Vec::new();
         for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
             let comparison = Behind { key, ledger: history.watermark(), seen: watermark };
-            // The ledger certainly lacks signatures of this validator if `seen` has a higher source, target or slot.
             if comparison.is_certain() {
                 behind.push(comparison);
             }
@@ -378,8 +377,7 @@ impl<S: Store> Ledger<S> {
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // The time limits are checked before the history. An import may have recorded a message beyond the limits, and the history alone
-        // would permit that message again.
+        // Check the time limits first: the history permits any repeat of a recorded message, even an imported one beyond the limits.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -417,6 +415,9 @@ impl<S: Store> Ledger<S> {
 }
 
 /// True if both hold: this process permitted `message`, and another process might have signed the same target or slot.
+///
+/// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the highest that peers saw another process
+/// sign.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

@@ -56,7 +56,7 @@ impl From<Floor> for Watermark {
     }
 }
 
-/// A validator that has signatures which this node's ledger lacks, or may lack. The signatures were seen elsewhere.
+/// A validator for which signatures were seen elsewhere that this node's ledger lacks or might lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator.
@@ -70,7 +70,7 @@ pub struct Behind {
 impl Behind {
     /// Whether it is certain that the ledger is behind: `seen` has a higher source, target or slot than the ledger.
     pub fn is_certain(&self) -> bool {
-        // Raising the ledger's watermark changes it only if some part of `seen` is higher.
+        // The maximum of the two differs from `ledger` only if some part of `seen` is higher.
         let highest_of_both = self.ledger.raised_to(self.seen);
         highest_of_both != self.ledger
     }

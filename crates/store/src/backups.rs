@@ -48,7 +48,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // With a remote signer, backups never contain shares. So it is enough that the last backup was made with the present lock.
+    // No backup has the shares. That is normal with a remote signer, so accept a backup that was made with the present lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(

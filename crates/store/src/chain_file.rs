@@ -115,7 +115,7 @@ impl ChainFile {
     /// is signed.
     ///
     /// # Errors
-    /// The write fails. The failure is ignored if the constants are built in or already stored.
+    /// Returns an error only if the write fails and the constants are neither built in nor already stored.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };

@@ -95,7 +95,7 @@ impl StoredBoard {
         for (parsed, name) in statements {
             let is_handled = match parsed {
                 Some(statement) => self.offer_to_board(statement, now),
-                // The file is damaged, so refuse it for good. A peer will send its statement again.
+                // Mark a damaged file as handled, so that it is not read again. A peer will resend the statement.
                 None => true,
             };
             if is_handled {
@@ -110,7 +110,7 @@ impl StoredBoard {
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // If the board lacks the suggestion, the marker is left for a later call. A peer may still send the suggestion.
+            // Keep the marker file, because a peer might yet send the missing suggestion.
             if self.board.entry(id).is_none() {
                 continue;
             }
@@ -183,7 +183,7 @@ impl StoredBoard {
 
     /// Stores the `approval` statement. Keeps `signatures` in a local consent file until enough operators have approved.
     ///
-    /// `signatures` is empty if the change needs a ceremony.
+    /// `signatures` is empty if the change needs a ceremony. The file then only records the consent.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -242,8 +242,8 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Delete just-expired suggestions and useless consents at once. Keep other files until they exceed the maximum age, because the
-            // board may still accept them, for example if our clock is slow.
+            // Delete just-expired suggestions and useless consents at once. Keep other files up to the maximum age: a statement that is
+            // dated ahead of our clock becomes valid later.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -251,11 +251,10 @@ impl StoredBoard {
         }
     }
 
-    /// Whether the board has refused this suggestion for good: the suggestion is not on the board, and its file will not be read again.
+    /// Whether this suggestion's file has been read and refused, and will not be retried.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
-        // `handled_files` lists the files that are never read again. The set is sorted, so `range` leads straight to the names with this
-        // prefix.
+        // Find the first handled file with this prefix; the set is sorted.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
         let is_never_read_again = first_candidate.is_some_and(|name| name.starts_with(&prefix));
         is_never_read_again && self.board.entry(id).is_none()
@@ -343,8 +342,7 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds an approved, unexpired suggestion that needs a ceremony. `approved_id` comes from the name of the operator's
-/// consent file.
+/// Whether the file holds the suggestion `approved_id`, and that suggestion is unexpired and needs a ceremony.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };

@@ -54,8 +54,8 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The marker to write once the builder registrations are verified too. `None` if the marker exists, or if the operator skips the
-    /// checks.
+    /// The lock's "verified" marker, to be written after the last check (the builder registrations). `None` if it is already on disk or the
+    /// checks are skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 

@@ -45,14 +45,13 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
     paths.filter(|file| file.extension() == Some("json".as_ref())).collect()
 }
 
-/// Whether the file at `path` can be read and parsed. `shape` comes from the file's row in [`TABLE`](crate::names::TABLE). If that row is
-/// for a directory, `path` is one of the files in the directory.
+/// Whether the file at `path` can be read and parsed.
+///
+/// With `Shape::Directory`, `path` is a file inside a directory of exits, and must be a signed exit. With `Shape::File`, any JSON will do.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {
-        // The only directories that reach this function hold exits. So `path` must be a signed exit.
         Shape::Directory => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
-        // Any other file only has to be valid JSON.
         Shape::File => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
     }
 }

@@ -36,8 +36,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// For the lock and the ledger, this is the configured path. Other files lie beside the lock or the ledger. If a flag can move a file,
-    /// this returns its default path.
+    /// The lock and the ledger have their configured paths. Every other file gets its default path beside one of them, even if a flag has
+    /// moved it.
     ///
     /// # Panics
     /// The table lacks the name.

@@ -73,7 +73,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// The closure passed to `publish` returns this to have the draft moved into place. `false` aborts.
+/// Return value for `publish`'s closure: move the draft into place. `false` aborts.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -176,7 +176,7 @@ fn make_private(directory: &Path) -> Result<(), Error> {
 /// Writes a new file with these permissions and waits until it is on disk. Removes the file if that fails.
 ///
 /// # Errors
-/// The file exists, and is never overwritten; or the disk fails.
+/// The file already exists, or the write fails.
 pub fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     write_owned_like(path, bytes, mode, None)
 }
@@ -212,7 +212,7 @@ fn write_error(path: &Path, cause: io::Error) -> Error {
     Error::Write { path: path.to_owned(), cause }
 }
 
-/// Returns the history that declares that no validator has ever signed: an EIP-3076 file with no network and no validators.
+/// Returns an EIP-3076 file with no network and no validators. It means that no validator has ever signed.
 pub fn empty_history() -> Interchange {
     Interchange::new(eth::Root::ZERO, Vec::new())
 }
@@ -248,8 +248,8 @@ pub fn write_new(
     })
 }
 
-/// Replaces a file atomically, so that after a crash it has either the old or the new content. Preserves the file's ownership only if the
-/// same user owns the directory, because anyone could plant a file in a shared directory.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. Keeps the file's owner only if that owner
+/// also owns the directory.
 ///
 /// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///

@@ -44,8 +44,7 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
-    // The archive holds former locks and abandoned ceremonies. Tell them apart by the file with a suggestion's ID, which only a ceremony
-    // has.
+    // The archive holds former locks and abandoned ceremonies. Only a ceremony's directory has a suggestion ID file.
     let with_id = |directory: PathBuf| {
         let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);

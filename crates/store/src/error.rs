@@ -142,7 +142,7 @@ pub enum Error {
         path: PathBuf,
         /// The path of the file with the signing history.
         declaration: PathBuf,
-        /// The system's error that keeps the file from being renamed. The rename is what marks the history as imported.
+        /// Why the file cannot be renamed to mark it as imported.
         cause: io::Error,
     },
     /// The declared history was imported, but its file cannot be renamed to mark that.

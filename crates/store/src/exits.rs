@@ -18,8 +18,7 @@ const MAX_BYTES: u64 = 4_096;
 /// The file extension of a *note*: an empty file which records that the operator has cancelled ("dropped") an exit.
 const DROPPED: &str = "dropped";
 
-/// Replaces `EPOCH` in the file name `VALIDATOR-EPOCH.dropped` if all exits of the validator are cancelled. Such an empty file records a
-/// cancelled exit.
+/// An empty file `VALIDATOR-EPOCH.dropped` records a dropped exit. With this word as `EPOCH`, it covers all exits of the validator.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -45,8 +44,7 @@ impl ExitStore {
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let (mut paths, others): (Vec<_>, Vec<_>) =
             paths.partition(|path| path.extension().is_some_and(|end| end == "json"));
-        // A process that was killed during a write leaves a temporary file with a signed exit. Cancelling the exit would not delete that
-        // file, so the signature would stay on disk against the operator's will.
+        // Delete the temporary files of interrupted writes. They hold signed exits, which would otherwise stay on disk after `exit drop`.
         let is_draft = |path: &&PathBuf| {
             path.extension().is_some_and(|end| end.as_encoded_bytes().starts_with(b"draft"))
         };
@@ -146,7 +144,7 @@ impl ExitStore {
         write(&self.note_path(&Dropped(*key, Some(epoch))), &[])
     }
 
-    /// Notes that the operator wants no exit of these validators for any epoch, including exits that the node has not seen yet.
+    /// Records that these validators must not exit. This also covers exits that the node has not seen yet.
     ///
     /// # Errors
     /// A note cannot be written.
@@ -166,8 +164,8 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Whether the operator has cancelled this exit. If so, also writes the cancellation in the format of release 0.3.0, so that it
-    /// survives a downgrade.
+    /// Whether the operator has dropped this exit (`exit drop`). Side effect: also records the drop in the format of release 0.3.0, so that
+    /// it survives a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {
@@ -215,14 +213,14 @@ impl ExitStore {
         directory::sync_directory(&successor.notes_directory())
     }
 
-    /// Lists the files that record cancelled exits.
+    /// Lists the marker files that record dropped exits.
     fn notes(&self) -> impl Iterator<Item = fs::DirEntry> {
         let entries = fs::read_dir(self.notes_directory()).into_iter().flatten().flatten();
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory with the notes of dropped exits. That is always the directory of partial exits (`names::EXITS`), even for the
-    /// store of complete exits.
+    /// Returns the directory of the marker files that record dropped exits. That is always the directory of partial exits (`names::EXITS`),
+    /// even for the store of complete exits.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }
@@ -277,8 +275,8 @@ pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Resu
     Ok(())
 }
 
-/// Writes a file durably, creating its directory if necessary. Both get the owner of the data directory, so that the node can still use
-/// them if a command has run as root.
+/// Writes a file durably, creating its directory if necessary. The file and a new directory are chowned to the data directory's owner, in
+/// case this command runs as root.
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     make_directory(path.parent().unwrap_or(path))?;
     directory::replace_file(path, bytes, 0o600)?;
@@ -292,7 +290,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
     }
     fs::create_dir_all(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })?;
     directory::give_to_owner_of_parent(path);
-    // Unlike `Path::parent`, this gives `.` for a relative path of one component.
+    // For `exits`, `Path::parent` gives an empty path, which cannot be opened. This gives `.`.
     let parent = path.with_file_name(".");
     directory::sync_directory(&parent)
 }

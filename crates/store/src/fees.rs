@@ -4,7 +4,7 @@
 //! |---|---|
 //! | this one | the registrations that the operators have signed since the cluster was made |
 //! | `registrations` | the registrations in the cluster lock, and the newer ones that are in effect |
-//! | [`former`] | until when a block may pay a former fee recipient |
+//! | [`former`] | until when the node accepts a former fee recipient |
 //! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
 //!
 //! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
@@ -100,8 +100,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead. Then keeps at most two of each validator's stored and
-/// added registrations: the latest whose timestamp has passed, and the latest whose timestamp is in the future.
+/// Drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead, then adds the new ones. Each validator keeps only its newest
+/// past registration and its newest future one.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -161,8 +161,7 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
 
 /// The fee recipients that the node used most recently, for the validators whose recipient was changed after the cluster's creation.
 ///
-/// These values have no signatures, so they never decide whom a block pays. They serve as a cross-check: if the file of signed
-/// registrations names other recipients, that file may be outdated.
+/// This record is unsigned, so it is never used to choose a fee recipient. It only detects an outdated file of signed registrations.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
     /// For each validator, the latest fee recipient and any recently replaced recipients.
@@ -174,7 +173,7 @@ pub struct LastPaid {
 /// Reads the fee recipients that the node used most recently, and the time at which the node stored them. A validator is listed only if its
 /// recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
-    // Despite its name, the `former` file also holds the current recipients.
+    // The file of former fee recipients also lists the current ones.
     let path = former::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted: written_at }
@@ -202,7 +201,7 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
 /// The registrations that are in effect for a cluster, and the reasons why other registrations are not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
-    /// The newest valid registration of each validator, where it is newer than the one in the lock.
+    /// Each validator's newest valid registration. Omits validators whose newest one is the lock's.
     pub changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// The registrations that are dated in the future. Their signatures are not verified.
     pub early: Vec<SignedValidatorRegistration>,

@@ -179,8 +179,8 @@ impl Format {
             return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // Unwrap the Beacon API's `data` field. A signing history has its own `data` field, so unwrap a history only if `data` is the sole
-        // field.
+        // Strip the Beacon API's `{"data": ...}` wrapper. An unwrapped signing history also has a `data` field, but has other fields beside
+        // it.
         let is_bare_history = self == Format::HISTORY && fields.len() != 1;
         let wrapped = if is_bare_history { None } else { fields.get("data") };
         match wrapped.or(fields.get("exit")).or(fields.get("signed_exit_message")) {

@@ -57,8 +57,7 @@ impl LedgerControl {
 
     /// Makes the ledger durably refuse everything after the epoch `last`.
     ///
-    /// Returns `Ok(Ok(()))` if that limit is stored. Returns `Ok(Err(epoch))` if the ledger has already permitted something in the later
-    /// `epoch`. No limit is stored then.
+    /// Returns `Ok(Err(epoch))` and stores nothing if the ledger has already permitted a signature in an `epoch` after `last`.
     ///
     /// # Errors
     /// The ledger cannot be reached or written. The limit may have been stored anyway, and repeating the call is safe.
@@ -73,7 +72,7 @@ impl LedgerControl {
     /// Cancels the expiry of the key shares, if the ledger has stored one. Call this only if the ceremony has made no new key shares.
     ///
     /// # Errors
-    /// The ledger cannot be reached or written. The expiry may still be stored, so repeat the call.
+    /// The ledger cannot be reached or written. The expiry might then remain in the ledger, so repeat the call.
     pub async fn release(&self) -> Result<(), Error> {
         match self.execute(Command::Release).await? {
             Reply::Done => Ok(()),
@@ -139,10 +138,9 @@ impl LedgerControl {
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
         // The file could be a copy of a ledger whose node still runs elsewhere. Some commands are unsafe on a copy.
         let is_unsafe_on_copy = match command {
-            // The real node may have signed more than the copy shows.
+            // This ledger might be a copy, and the original might have recorded later signatures.
             Command::SignedUpTo => true,
-            // A promise to sign nothing after `last_epoch` must go into the node's real ledger. In a copy of the data directory it would
-            // not bind the node.
+            // A promise stored in a copy of the ledger would not stop the node from signing after `last_epoch`.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);
@@ -157,16 +155,15 @@ impl LedgerControl {
                     .to_owned(),
             ));
         }
-        if let Some(clock) = &self.clock {
-            return handover::execute(&mut ledger, command, clock).map_err(ledger_error);
+        match (&self.clock, command) {
+            (Some(clock), _) => handover::execute(&mut ledger, command, clock).map_err(ledger_error),
+            // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
+            (None, Command::Unchanged) => Ok(handover::require_no_promise(&ledger)),
+            (None, _) => Err(self.error(
+                "only its node knows the epochs of this chain, and the node is not running. Start it"
+                    .to_owned(),
+            )),
         }
-        // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
-        if command == Command::Unchanged {
-            return Ok(handover::require_no_promise(&ledger));
-        }
-        Err(self.error(
-            "only its node knows the epochs of this chain, and the node is not running. Start it".to_owned(),
-        ))
     }
 
     fn unexpected(&self, reply: Reply) -> Error {

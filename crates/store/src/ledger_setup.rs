@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
-//! assumed. If such a declaration also lists no validators ([`directory::empty_history`]), it means: every validator missing from the
-//! ledger has never signed.
+//! assumed. A declaration with no network and no validators ([`directory::empty_history`]) says that the validators which the ledger lacks
+//! have never signed.
 //!
 //! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A node
 //! with neither a ledger nor a declaration does not start, because a deleted ledger must never look like a new ledger. For the same reason,
@@ -153,7 +153,8 @@ pub struct ImportOutcome {
 /// key of a share.
 ///
 /// A crash must not leave a ledger that has a validator but lacks its history. So the history of new validators is first written to a file,
-/// the *declaration*. That file is imported once every validator of the cluster has a history.
+/// the *declaration*. That file is imported when every validator has a history. Until then, an existing ledger imports only the validators
+/// that it already has.
 ///
 /// # Errors
 /// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
@@ -217,8 +218,8 @@ fn write_declaration(
     Ok(missing)
 }
 
-/// Reads the history files that await import. An imported file is renamed, so that its outdated history is not imported again after a loss
-/// of the ledger. Files that cannot be renamed are therefore skipped.
+/// Reads the history files that await import. Skips files that cannot be renamed after import: such a file would be imported again,
+/// outdated, if the ledger were lost.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -232,13 +233,11 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // Unless asked, a node starts a doppelganger check only if it finds no ledger. This function creates the ledger, so the node would
-    // skip the check. Request it here.
+    // A node that finds a ledger skips the doppelganger check. This function creates the ledger, so it must request the check.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // The caller has declared the history of the validators that the ledger lacks. Import that declaration first. Then import `history`,
-    // which covers the other validators.
+    // First import the declared file, for the validators that the ledger lacks. Then import `history`, for the rest.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -260,11 +259,9 @@ fn import_for_known_validators(
     Ok(report)
 }
 
-/// Returns the signing history that waits to be imported into the ledger, and the path of a file that holds it. Several such files are
-/// merged.
+/// Returns the history that awaits import, merged from all files, and the path of one of them.
 ///
-/// A file with an empty history declares that the validators missing from the ledger have never signed. Such a file is returned alone,
-/// without merging.
+/// Exception: an empty history is returned unmerged. It declares that the validators which the ledger lacks have never signed.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -272,8 +269,7 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // An imported file is renamed so that it is used only once. Skip a file that cannot be renamed: after a loss of the ledger, its
-        // outdated history would be imported again.
+        // Skip a file that cannot be renamed after import. It would be imported again if the ledger were lost, and by then be outdated.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
@@ -405,8 +401,7 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first validator that is missing from all `declared` history files. An export can omit validators by mistake. Ignores files
-/// that cannot be renamed to mark them as imported, because their outdated history would be imported again if the ledger were lost.
+/// Returns the first validator that no `declared` file lists. A file that cannot be renamed does not count, because it is never imported.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -419,7 +414,7 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
 
 /// Returns the error for a validator that has no usable history.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
-    // If a declared history has this validator but was skipped because its file cannot be marked as imported, say so in the error.
+    // The validator might be in a history file that was skipped because it cannot be renamed. If so, name that file in the error.
     let with_validator = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
     if let Some(Declaration { path, marking_error: Some(cause), .. }) = with_validator {
         return Error::Unmarkable { path: ledger.to_owned(), declaration: path, cause };

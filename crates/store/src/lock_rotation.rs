@@ -170,10 +170,10 @@ impl LockRotation {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
     }
 
-    /// Fails if the node is between the start of a ceremony and the switch to its new lock.
+    /// Checks that no change is under way.
     ///
     /// # Errors
-    /// The node is carrying out a change.
+    /// A ceremony has begun, and the node has not switched to its lock yet.
     pub fn require_no_change_under_way(&self) -> Result<(), Error> {
         let Some(id) = self.suggestion() else { return Ok(()) };
         let why = format!(
@@ -271,8 +271,8 @@ impl LockRotation {
         Ok(kept)
     }
 
-    /// Brings back a next lock that a switch has archived because the key shares of `present` seemed to be replaced. Call this when the
-    /// operator declares that replacement void. Returns whether there was such a lock.
+    /// A switch archives the next lock if the key shares of `present` seem to have been replaced. This function undoes that. Call it when
+    /// the operator declares that replacement void. Returns whether there was such a lock.
     ///
     /// The archived lock adds validators, and may have this node's only copy of their key shares.
     ///
@@ -444,7 +444,7 @@ pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes>
 /// Returns the paths of the keystores that hold these shares. Other keystores in the directory are ignored.
 fn keystores_of(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<Vec<PathBuf>, Error> {
     let (keystores, _errors) = KeystoreDirectory::read(directory, None)?;
-    // A keystore may state its public key in plain text, so nothing has to be decrypted.
+    // Match on the plain-text `pubkey` field. Keystores without that field are skipped.
     let paths_and_keys = keystores.declared();
     let wanted = paths_and_keys.filter(|(_, stated_key)| stated_key.is_some_and(|key| shares.contains(&key)));
     Ok(wanted.map(|(path, _)| path.to_owned()).collect())

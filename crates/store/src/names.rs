@@ -108,7 +108,7 @@ table! {
     /// The validators whose slashing the operator has acknowledged, so that the node may sign again.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
         place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
-    /// The hash of a lock, and the time at which a restored node's operator confirmed that its key shares have not expired.
+    /// A lock hash, and when the operator confirmed that the restored key shares have not expired.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Delete;
     /// The public recovery keys of this node's backups.
@@ -153,7 +153,7 @@ table! {
     /// The directory with the partial selection proofs of the current and the next epochs.
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
-    /// For each former fee recipient, the deadline until which blocks may still pay that recipient.
+    /// For each former fee recipient, until when the node accepts blocks that pay it.
     pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may refuse blocks shortly after a change of fee recipients";
@@ -180,8 +180,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with the deposits that are still to be made. It exists only if some were already made. The operator must then use it,
-/// because the files beside the lock also list the completed deposits.
+/// The directory of deposit files without the completed deposits, if any are completed. The operator must deposit from here, because the
+/// files beside the lock would deposit twice.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -222,7 +222,7 @@ pub const SUGGESTION: &str = "suggestion";
 /// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
 pub(crate) const DRAFT: &str = ".phalanx.draft";
 
-// Temporary files, and files that lie inside the directories of the table.
+// Temporary files, and files inside the directories listed above.
 
 /// The secret recovery key of the restored backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";

@@ -17,7 +17,7 @@ impl DataDirectory {
         NodeState::of(Markers {
             // If the operator has left the cluster, the hash of its last lock.
             left: left_lock(self),
-            // The first epoch of the new key shares, or `None` once a process has used them.
+            // Key shares that no process has used yet, with their first epoch.
             unused: FirstEpoch::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),

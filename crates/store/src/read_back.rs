@@ -111,9 +111,10 @@ fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
     let codec = Codec::new(vec![node; 4], Arc::new(spec()));
     let mut stored: Vec<(PeerIndex, PartialSet)> = Vec::new();
     let first_and_last_peer = [0, 3];
-    // Each pair is one run of the node: the current epoch, and the slots for which that run stores proofs. An epoch has eight slots. The
-    // second run adds to the files of the first run.
-    for (now, slots) in [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])] {
+    // Each run of the node: (current epoch, slots to store proofs for). An epoch has 8 slots. The second run adds to the files of the first
+    // run.
+    let runs = [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])];
+    for (now, slots) in runs {
         let now = Epoch(now);
         stored.retain(|(_, set)| spec().epoch_of(set.duty.slot) >= now);
         let store = reopen_and_assert_sets(&data, &codec, now, &stored);

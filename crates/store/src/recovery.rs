@@ -40,8 +40,7 @@ pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
 
 /// Like [`generation`], but takes the content of the file [`names::SHARES_BEGIN`] instead of reading it.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
-    // The file has a hash of key shares, followed by the epoch after which these shares took over. If the hash does not match `lock`, that
-    // epoch is ignored.
+    // Format: `<shares hash> <last epoch of the previous shares>`. The epoch counts only if the hash is that of `lock`'s shares.
     let text = String::from_utf8_lossy(content);
     let after_hash = text.strip_prefix(&lock.shares_hash().to_string());
     let last_old_epoch = after_hash.and_then(|number| number.trim().parse().ok());

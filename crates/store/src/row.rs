@@ -45,8 +45,7 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// The file is written before the node runs: by the cluster's set-up, by a restore or by the operator. A running node does not write
-    /// the file, except in a switch of locks. So the file may be read-only.
+    /// Written by the set-up, a restore or the operator. The node needs write access only to switch locks.
     SetUp,
     /// The node.
     Node,

@@ -137,8 +137,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 /// Appends each queued set of proofs to its file, as one line, until the store is dropped. A line is skipped if its file would grow beyond
 /// `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // Count each file's bytes, including lines skipped for exceeding the size limit. So once a line is skipped, every later line is skipped
-    // too.
+    // Skipped lines count towards the file's size too, so nothing more is written once one line does not fit.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {
@@ -158,7 +157,7 @@ fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
             // A write error is ignored, because it only means that these proofs are missing after a restart.
             let _ = file.write_all(line.as_bytes());
         }
-        // The set has left the queue, so its bytes return to the budget.
+        // Release the entry's share of the queue's memory limit.
         drop(reservation);
     }
 }

@@ -55,6 +55,7 @@ impl Comparison {
         // A switch is pending if either node is about to switch to the other's lock. A peer whose release does not report its next lock
         // gets the benefit of the doubt.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
+        // `Other` means that no key shares are known to have been replaced, so the locks probably differ only by added validators.
         let probably_only_adds_validators = self.lock == PeerLock::Other;
         let allowed_slots = if probably_only_adds_validators && is_switch_pending {
             // After validators are added, the nodes restart in turns, which takes several epochs.
@@ -73,12 +74,11 @@ pub enum RestoredShares {
     /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
     /// for its shares.
     ///
-    /// Only in this state does the doppelganger check count epochs without attestations. In any other state, the silence could mean that
-    /// nodes with newer shares are merely down.
+    /// The doppelganger check treats a silent epoch as safe only in this state. Otherwise, newer shares might exist on nodes that are just
+    /// offline.
     Confirmed,
-    /// The shares are not confirmed. The listed operators may know of newer shares.
-    ///
-    /// A cluster of one operator has no peers to list. There, only the operator's own confirmation ends this state.
+    /// The listed operators might know of newer shares. In a one-operator cluster the list is empty, and the operator must confirm the
+    /// shares by hand.
     Unconfirmed(Vec<PeerIndex>),
     /// These operators, more than f, report other key shares.
     Replaced(Vec<PeerIndex>),
@@ -88,10 +88,10 @@ impl RestoredShares {
     /// Decides whether restored key shares are still the cluster's. `peers` tells which lock each other operator runs. `confirmed_at` is
     /// when this node's operator confirmed the shares. Times are Unix seconds.
     ///
-    /// Without the operator's confirmation, all peers must confirm the shares by running this node's lock. A threshold is not enough,
-    /// because outdated nodes that are cut off from the rest would confirm each other's shares.
+    /// The shares count as current if the operator has confirmed them, or if all peers run this node's lock. A threshold of peers is not
+    /// enough, because a group of outdated nodes could be cut off from the rest.
     ///
-    /// `peers_with_last_epoch` have set an expiry for their shares in a ceremony. Newer shares may exist, so these peers do not confirm.
+    /// Peers in `peers_with_last_epoch` do not count: their shares expire, so newer ones might exist.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -148,18 +148,18 @@ pub enum Lack {
 /// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// The former shares stay, because some operators have not shown that their new shares work and are backed up. The map lists these
-    /// operators by what they lack.
+    /// Keep the old shares: some operators have not shown that their new shares work and are backed up. Maps each missing proof to those
+    /// operators.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
-    /// The former shares stay until this epoch begins.
+    /// Keep the old shares until this epoch begins.
     WaitUntil(Epoch),
-    /// All operators' present shares work and are backed up, so the former shares can be deleted.
+    /// Delete the old shares: all operators' new shares work and are backed up.
     Delete,
 }
 
 impl Holder {
-    /// Returns the first evidence that is missing from this operator. The former key shares may be deleted only if the operator's node runs
-    /// the present lock, has a backup, and can sign.
+    /// Old key shares may be deleted only if this operator's node runs the present lock, has a backup, and can sign. Returns the first
+    /// unmet condition.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);

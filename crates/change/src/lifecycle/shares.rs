@@ -90,16 +90,16 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The operators' reports prove that new key shares exist, but this node cannot use them yet. If its ceremony is still running, it
-        // has its new shares and only waits for the new lock.
+        // New key shares provably exist, but this node cannot use them yet. A node that is still in the ceremony has its shares and lacks
+        // only the new lock.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);
             }
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
-        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. The promise comes from this
-        // node's running ceremony, or else from `phalanx edit` or a restored ledger.
+        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. If a ceremony is running, it made
+        // the promise. Otherwise the promise is left over from `phalanx edit` or a restore.
         if let Some(last) = facts.promised {
             return if is_in_ceremony {
                 SharesState::Promised(last)

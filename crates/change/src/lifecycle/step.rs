@@ -16,8 +16,8 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// When the next step is due even if no input changes.
     pub wake: Option<Time>,
-    /// Whether newer key shares may have replaced the restored ones. The nodes with these newer shares could be down, so a lack of
-    /// attestations proves nothing. The doppelganger check therefore counts no silent epochs while this is true.
+    /// Whether newer key shares might have replaced the restored ones. While this is true, epochs without attestations do not count towards
+    /// the doppelganger check, because the nodes with the newer shares could be down.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -34,8 +34,8 @@ pub enum Action {
     /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     PassContradiction(bool),
-    /// Tell the engine which peers might know of newer key shares. A restored node must not take their attestations as evidence that its
-    /// shares are valid. Sent when the set changes; not retried.
+    /// Tell the engine which peers might know of newer key shares. Attestations from these peers do not prove that restored shares are
+    /// valid. Sent once per change.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
@@ -90,8 +90,8 @@ pub struct Findings {
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
-    /// Whether pending exits will be lost at the switch. The new key shares do not sign these exits if the threshold falls, because fewer
-    /// operators than before could then complete an exit.
+    /// Whether the switch drops the pending exits. It does if the threshold is lowered: re-signed exits could be completed by fewer
+    /// operators than before.
     pub loses_exits: bool,
 }
 

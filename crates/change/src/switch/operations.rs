@@ -74,7 +74,7 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // A lock that only adds validators keeps the present key shares. Discard such a lock if the shares were replaced meanwhile, because
+        // A lock that only adds validators keeps the present key shares. Archive such a lock if the shares were replaced meanwhile, because
         // the ledger would refuse to open with it.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
@@ -82,15 +82,15 @@ impl Plan {
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // Skip these when resuming after a crash: the exits may be re-signed already, and `SelectExits` would delete them.
+            // First attempt only: after a crash, `SelectExits` would delete exits that the new shares have already signed.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // The node signs its own report that the old lock was replaced, in case it stopped before doing so. A recovered lock gets no such
-        // report, because it may be several changes ahead of the old lock.
+        // Add this node's report that the old lock was replaced; a crash might have prevented it earlier. A recovered lock gets no such
+        // report, because it might be several changes ahead of the old lock.
         let add_own_report = !self.is_recovered;
         operations.push(StoreEnds { reports: add_own_report });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.

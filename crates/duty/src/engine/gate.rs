@@ -72,8 +72,7 @@ impl Engine {
         }
         let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
         if doppelganger_check.is_restored {
-            // Wait instead of refusing: after a restore, the check ends once the peers attest with matching shares, usually in time for
-            // this duty.
+            // After a restore, the doppelganger check usually ends in time for this duty, so wait instead of refusing.
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
@@ -109,8 +108,8 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// The check is needed because a quorum can decide a source that this node never checked. It is skipped if threshold <= quorum: that
-    /// quorum can sign alone, so withholding this node's signature would prevent nothing.
+    /// The check is needed because a quorum can decide a source that this node never checked. If threshold <= quorum, the check is skipped:
+    /// the nodes that decided can sign without us.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -120,7 +119,7 @@ impl Engine {
         }
         match local.confirmed(epoch, self.now) {
             Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // No beacon node answered, and the settings allow signing without an answer. Keep the previous verdict.
+            // No beacon node answered, and the settings allow signing without an answer. Leave `disputes_source` unchanged.
             None if local.has_no_opinion(epoch, self.now) => {}
             // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
             None => {
@@ -201,8 +200,8 @@ impl Engine {
 
     /// Revokes permits after another process has signed with this node's key shares. Only the validators in `keys` are checked.
     ///
-    /// A validator loses its permit if its message may conflict with the other process's signatures. The duty's remaining validators keep
-    /// their permit.
+    /// A validator loses its permit if its message might conflict with the other process's signatures. The other validators keep their
+    /// permits.
     pub(super) fn revoke_conflicting_permits(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {

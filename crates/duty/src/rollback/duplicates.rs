@@ -28,10 +28,8 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The span in which the peer's process has provably run.
-    ///
-    /// The local node puts a timestamp into each reply, and only a running process can repeat that timestamp in its next query. The span
-    /// reaches from the first to the last repeated timestamp.
+    /// The peer echoes the timestamp of our last reply in each query, which proves that it ran at that time. These are the first and the
+    /// last echoed timestamps.
     running_span: Option<(Time, Time)>,
 }
 

@@ -1,4 +1,4 @@
-//! Tracks since when each peer's messages have arrived at this node without a gap. Such a period is called a *link*.
+//! A *link* is a period in which a peer's messages arrive without a gap. This module tracks when each peer's link began.
 //!
 //! During a link, this node sees every signature that the peer sends. Outside a link, this node may have missed signatures.
 

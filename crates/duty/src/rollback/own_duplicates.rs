@@ -70,8 +70,8 @@ impl OwnDuplicates {
         // Up to `self.faults` peers may lie, so it takes one more report than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // If an older process runs, this one must not sign. Wait one slot beyond the latest report, because a peer's restart interrupts
-            // its reports for up to that long.
+            // If an older process runs, this one must not sign. A restarting peer sends no reports for up to a slot. So stay silent until
+            // one slot after the latest report.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

@@ -6,14 +6,14 @@
 //!
 //! A claim may be false. So a single peer can raise the floors of the target epoch and the block slot only up to what an earlier process
 //! can have signed. Such a lie costs at most the duties of the epoch in which the node started. Raising a floor beyond that limit takes the
-//! claims of f + 1 peers, of which one is honest.
+//! claims of f + 1 peers, at least one of which is honest.
 //!
 //! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
 //! attestations until the chain finalizes that epoch.
 //!
-//! A signature can be *lost*: missing from both the ledger and the claims. It must predate this process's start. If an honest peer has
-//! received all our messages since time T, it must also predate T. [`FormerSignatures`] converts min(start, T) to an epoch and a slot, and
-//! the node signs only later ones.
+//! A signature can be *lost*: missing from both the ledger and the claims. A lost signature is older than this process. If an honest peer
+//! has received all our messages since time T, a lost signature is also older than T. [`FormerSignatures`] converts the earlier of the two
+//! times to an epoch and a slot, and the node signs only later ones.
 
 mod clearance;
 mod floor_write;
@@ -60,11 +60,11 @@ pub(crate) struct Trust {
     recording_since: BTreeMap<PeerIndex, Time>,
     /// For each peer, the time since which it has received this node's messages without a gap. Peers with an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The peers' reports cover all of this node's signatures after this time. The reports are stored, so this stays true if a peer
+    /// The peers' claims include every signature that this node made after this time. The claims are stored, so this stays true if a peer
     /// restarts or changes its reply.
     covered_since: Option<Time>,
-    /// The latest time at which another process of this node can have signed. A single peer's report is capped at the epoch and slot that
-    /// were signable at that time. `None` until the peers' clocks agree with ours, because a slow local clock would make the cap too low.
+    /// When this node's earlier processes ended, at the latest. This time caps a single peer's claim. It stays `None` until the peers
+    /// confirm our clock, since a slow clock would set the cap too low.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
@@ -78,7 +78,7 @@ pub(crate) struct Trust {
     floor_write: FloorWrite,
 }
 
-/// What the peers' claims have revealed: signatures of this node that its ledger lacked.
+/// This node's signatures that peers reported and the ledger lacked.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     /// The validators for which peers have seen signatures that the ledger lacked.
@@ -172,7 +172,7 @@ impl Trust {
         // link.
         let recording_since = *self.recording_since.get(peer)?;
         let Some(&linked_since) = self.linked_since.get(peer) else {
-            // A peer on an older release does not report when it missed our messages, so use the time at which it began recording.
+            // Older releases do not report gaps in their link to us, so use the peer's `recording_since`.
             return Some(recording_since);
         };
         Some(recording_since.max(linked_since))
@@ -184,8 +184,8 @@ impl Trust {
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
-    /// running process has not made all of these signatures, the ledger may lack some, so a write is scheduled that raises its floors.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. Signatures
+    /// from another process might be missing from the ledger. If the claim has any, schedules a raise of the ledger's floors.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
     /// capped, which shows that it was false.
@@ -250,7 +250,7 @@ impl Trust {
     /// dispute.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
-        // As at a start, another process may have signed until now.
+        // Assume, as on startup, that another process was signing up to this moment.
         self.note_other_process();
         self.trust_reason = None;
         self.lost_bound = None;
@@ -267,7 +267,7 @@ impl Trust {
             return None;
         }
         self.covered_since = earliest(self.covered_since, self.claims_complete_since(now, window));
-        // Signatures made before `known_since` may be lost.
+        // The ledger and the peers' claims might lack signatures from before `known_since`.
         let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
@@ -303,14 +303,14 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // The chain still accepts attestations of the previous epoch. So if the rollback may have erased one from that epoch or later,
-        // waiting is not enough: the ledger also needs a floor.
+        // The rollback might have erased an attestation of the previous epoch or later. The chain still accepts those epochs, so the ledger
+        // needs a floor.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // With an unconfirmed clock the floor could be wrong. Nothing is signed while `lost_bound` is `None`.
+        // An unconfirmed clock could give a wrong floor, so block all signing until it is confirmed.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -320,7 +320,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the time after which every signature of this node is in the ledger or in a peer's report. `None` if no such time is known.
+    /// Returns a time such that every signature this node made after it is in the ledger or in a peer's claim. `None` if no such time is
+    /// known.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -330,8 +331,8 @@ impl Trust {
         // The peers' claims include every signature since `covered_since`, unless a claim is disputed.
         let reported_since = if self.is_disputed { None } else { self.covered_since };
         // The ledger has every signature made after the previous process ended. That end time is known only once the clock is confirmed.
-        let former_process_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
-        earliest(reported_since, former_process_end)
+        let previous_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
+        earliest(reported_since, previous_end)
     }
 
     /// Raises the floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
@@ -343,8 +344,8 @@ impl Trust {
         }
     }
 
-    /// Returns the time from which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
-    /// or during the short grace period for the remaining peers.
+    /// Returns a time such that the peers' claims include every signature this node made after it. Returns `None` while too few peers have
+    /// replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -352,8 +353,7 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // The peers' reports are complete from the earlier of two times: when one honest peer began to see everything, and when all peers
-        // were recording.
+        // The claims are complete once one honest peer receives all our messages, or once every peer records them. Take the earlier time.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
@@ -366,8 +366,8 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time since which all peers have been recording signatures, or `None` if a peer has not reported it. Any later signature
-    /// that reached even one honest peer is on record, even if the other connections were down.
+    /// Returns when the last peer began to record our signatures, or `None` if any peer's start is unknown. After that time, every honest
+    /// peer has recorded each signature that it received.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -377,35 +377,35 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the latest time at which this node's previous process could still have been running, or `None` if not known yet. This is
-    /// `assumed_process_end`, moved later in case the clock was behind when this process started.
+    /// Returns the latest time at which this node's previous process could still have been running, or `None` if not known yet. This can be
+    /// later than `assumed_process_end`, because the clock could have been slow at startup.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        // After two epochs, the former process's duties have expired, so no correction is needed.
-        let are_former_duties_over = now >= after(assumed_end, 2 * window.epoch_ns());
-        if are_former_duties_over {
+        // Two epochs after `assumed_end`, the previous process's duties have expired, so `assumed_end` need not be corrected.
+        let have_duties_expired = now >= after(assumed_end, 2 * window.epoch_ns());
+        if have_duties_expired {
             return Some(assumed_end);
         }
-        // The clock may have been slow before it was confirmed. So assume that the former process was still running one slot before
-        // `clock_confirmed_at`.
+        // Times read before the clock was confirmed might be too early. So assume that the previous process ran at least until one slot
+        // before `clock_confirmed_at`.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns when a former process of this node is assumed to have ended.
+    /// Returns when this node's previous process is assumed to have ended.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.covered_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
-            // Assume that the former process ended when this one began. That is safe in both cases: the cluster tolerates a duplicate
-            // process, or the peers have reported none.
+            // Here, duplicate processes are either tolerated or no peer has reported one. So assume that the previous process ended when
+            // this one began.
             return Some(self.began);
         }
+        // Too few peers have replied to confirm that the previous process has ended. Assume that it ran for one epoch after this one began,
+        // and wait a further epoch before relying on that.
         if now < after(self.began, 2 * window.epoch_ns()) {
-            // Too early to tell.
             return None;
         }
-        // Assume that the former process ran for one more epoch.
         Some(after(self.began, window.epoch_ns()))
     }
 
@@ -426,7 +426,7 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // Remember the time of the first call, even if no write is due.
+        // All earlier processes had ended by the first call, so record its time even if no write is due.
         let earlier_processes_ended_by = *self.earlier_processes_ended_by.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
@@ -472,7 +472,7 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest claim. One peer can raise the result up to `limit`; going above `limit` takes f + 1 peers.
+    /// Returns the highest claim, capped at `limit`. A value above `limit` is accepted only if f + 1 peers claim at least that much.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);
@@ -517,9 +517,10 @@ impl Trust {
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm it. If the claim is true,
-    /// the ledger lacks an attestation of an earlier process. New attestations can conflict with it only in the first two epochs of the
-    /// rollback check, so only a dispute in that time makes the ledger untrusted.
+    /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
+    ///
+    /// If the claim is true, the ledger lacks an attestation. That attestation can conflict with new ones only during the rollback check's
+    /// first two epochs. A dispute in those epochs clears `trust_reason`; a later one does not.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -527,7 +528,7 @@ impl Trust {
         }
     }
 
-    /// Keeps the candidates whose ledger is certainly behind a peer's claim. Also returns the peers that make these claims.
+    /// Returns the validators for which a peer's claim is certainly above the ledger, and the peers that claim so.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {

@@ -26,7 +26,7 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export: one record at the floor, below which the ledger signs nothing, and then the records above the floor.
+/// Returns the attestations to export: a record at the floor, then the records above the floor.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
@@ -36,7 +36,7 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         if is_covered_by_floor {
             continue;
         }
-        // After a slashable import, a record can have one epoch above the floor and one below.
+        // If an imported history was slashable, a record's source can be below the floor while its target is above, or the reverse.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
             // A record lies below our floor. An importing client derives its floor from the lowest records, so its floor would be lower

@@ -28,8 +28,8 @@ pub struct Imported {
     pub validators: Vec<GroupKey>,
     /// Keys of the file that the ledger does not know. Nothing was imported for them.
     pub unknown: Vec<PublicKeyBytes>,
-    /// The file's records that are slashable together with another record of the file or of the ledger. The validator may have signed
-    /// conflicting messages. These records were imported too, because a record can only restrict signing.
+    /// Imported records that conflict with another record in the file or the ledger, so the validator might be slashable. They are imported
+    /// anyway: an extra record never permits more signing.
     pub conflicts: Vec<Conflict>,
 }
 
@@ -148,8 +148,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Makes the ledger refuse to sign an already recorded message again if it conflicts with an imported record. The message may never
-    /// have been signed, so signing it now could cause a slashing.
+    /// Blocks our own records that conflict with an imported one. Repeating a recorded message is normally safe, but this one might have
+    /// been recorded and never signed.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();

@@ -22,8 +22,8 @@ pub(crate) struct VerifiedMarker {
 }
 
 impl VerifiedMarker {
-    /// Computes the marker which attests that the lock file with the content `json` has passed verification. `with_wallets` tells whether
-    /// that verification includes the signatures of the operators' wallets.
+    /// Computes the "verified" marker for the lock file `json`. `with_wallets` tells whether the verification includes the signatures of
+    /// the operators' wallets.
     pub(super) fn new(
         data: &DataDirectory,
         key: &NodeKey,
@@ -34,7 +34,7 @@ impl VerifiedMarker {
         seal.update(b"phalanx verified lock");
         seal.update(&Sha256::digest(json));
         seal.update(&[u8::from(with_wallets)]);
-        // Another release may have more checks, so the marker is valid only for this set of checks and this version.
+        // Include the set of checks and the version, so that a release with other checks verifies the lock again.
         seal.update(&cluster::CHECKS.to_le_bytes());
         seal.update(env!("CARGO_PKG_VERSION").as_bytes());
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }

@@ -30,7 +30,7 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Replace the draft, although it may contain the only copy of keys. This is safe only for a caller that writes the same content again.
+    /// Overwrite a leftover draft. It could hold the only copy of some keys, so use this only to write the same content again.
     Replace,
 }
 
@@ -138,8 +138,8 @@ fn require_writable(directory: &Path) -> io::Result<()> {
     fs::remove_dir(&trial)
 }
 
-/// Whether a rename can replace this empty directory. Only a trial detects every kind of mount, so the directory is
-/// renamed and renamed back.
+/// Whether a rename can replace this empty directory. A mount point cannot be renamed, and no check detects every kind. So try: rename the
+/// directory, then rename it back.
 fn can_be_replaced(directory: &Path) -> io::Result<bool> {
     if directory.is_symlink() {
         return Ok(false);

@@ -15,8 +15,7 @@ use signer::KeyTable;
 
 use crate::{DataDirectory, cluster_files, directory, fees, names};
 
-/// The maximum size of the preferences file. It fits three epochs with eight entries per slot, since each chain branch can need its own
-/// entry.
+/// The maximum size of the preferences file. Enough for three epochs, with one entry per slot on each of eight chain branches.
 const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -47,8 +46,7 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit that the validator should request for its blocks. It equals `registered` if the operators have set that limit
-    /// explicitly. If `registered` is only a default, the network's scheduled limit is used, where there is one.
+    /// The gas limit to request: the operators' explicit choice, else the network's scheduled limit, else `registered`.
     pub wanted: u64,
 }
 
@@ -93,21 +91,20 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered gas limit, and the limit to request for its blocks. If the registered limit is a default value, the
-    /// network's scheduled limit is requested instead.
+    /// Returns a validator's registered gas limit, and the limit to request for its blocks.
     ///
-    /// `changed` is the gas limit of a newer registration, if any. It overrides the lock's limit. `scheduled` is the gas limit that the
-    /// network has scheduled, if any.
+    /// The registered limit is `changed`, or else the lock's. The requested limit is the same, except that the network's `scheduled` limit
+    /// replaces a default value.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // Assume that the operators chose the limit, unless it equals our default or the default with which the lock was created.
+        // A limit that equals our default or the lock's default counts as not chosen by the operators.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
     }
 
-    /// Records fully signed proposer preferences as published, and returns the preferences that the caller has to send. If preferences were
-    /// already published for a proposal, the earlier preferences are returned instead. This function blocks on the disk.
+    /// Call this before sending signed preferences: it records them and returns what to send. For a proposal that already has a record, it
+    /// returns the recorded ones. This function blocks on the disk.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,

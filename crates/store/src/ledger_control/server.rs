@@ -34,10 +34,10 @@ pub(super) fn socket_path(ledger: &Path) -> PathBuf {
 pub struct ControlServer(JoinHandle<()>);
 
 impl ControlServer {
-    /// Starts to serve the ledger of this cluster lock.
+    /// Starts the ledger's control socket.
     ///
     /// # Errors
-    /// The system refuses the socket, or another file has its name. The node can run without a control socket.
+    /// The socket cannot be created, or another file is at its path. The node can run without a control socket.
     pub fn start(
         data: &DataDirectory,
         lock_hash: Root,
@@ -120,7 +120,7 @@ async fn serve_one(
     }
 }
 
-/// Returns the refusal of a command that is meant for another cluster. `lock_hash` is the lock that this node runs.
+/// Builds the reply that refuses a command for another cluster. `lock_hash` identifies this node's lock.
 fn refuse_other_cluster(lock_hash: Root) -> Reply {
     Reply::Refused(format!(
         "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"

@@ -19,8 +19,8 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// Why the file cannot be renamed to mark it as imported, if it cannot. No ledger may be created from such a file: it would still look
-    /// unimported, so its outdated history would be imported again if the ledger were lost.
+    /// The error, if the file cannot be renamed as imported. Such a file must not seed a ledger: after a loss of that ledger, the stale
+    /// file would be imported again.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -134,8 +134,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     // A killed run may have left the trial file.
     remove_trial_file();
 
-    // Create a trial file to see whether a later rename would be allowed. Only a permission or read-only error counts: a rename works even
-    // on a full disk.
+    // Test whether the directory allows a rename by creating a file. Ignore errors other than "permission denied" and "read-only": on a
+    // full disk, creating fails but renaming works.
     let created = fs::File::create_new(&trial).map(drop);
     remove_trial_file();
     if let Err(error) = created

@@ -19,7 +19,7 @@ use crate::{DataDirectory, Error, directory, names};
 
 /// Returns whether this start runs the doppelganger check. Call this before the ledger is created.
 ///
-/// An unfinished check continues. A new check begins only at the first start, and only if another client may still sign with the keys. A
+/// An unfinished check continues. A new check begins only at the first start, and only if another client might still sign with the keys. A
 /// marker file then records that the check has begun.
 ///
 /// # Errors
@@ -32,9 +32,8 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client might still be using keys that were split, or that attested in the past. A history that reaches the current epoch is
-    // no reason for a check: it probably comes from this cluster's previous shares, and the check would mistake their attestations for a
-    // doppelganger.
+    // Another client might still sign if the keys were split, or if the history ends before the current epoch. A history that reaches the
+    // current epoch probably comes from this cluster's old shares, which the check would mistake for a doppelganger.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -57,8 +56,8 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 /// Call this before importing a history. `last_target` is the history's highest target epoch. Imported attestations come from another
 /// client, which might still be running.
 ///
-/// No check is requested if a node has already run here. Nor is one requested if the cluster has just made new key shares. The old shares
-/// sign until the handover, and the check would mistake them for another client.
+/// Requests no check if a node has already run here. Also requests none after a resharing, because the check would mistake the old shares,
+/// which sign until the handover, for another client.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -80,8 +79,8 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the old key shares might still be in use: a history file that is not imported yet has an attestation in epoch `now` or later. If
-/// `now` is unknown, any attestation counts.
+/// Whether the old key shares might still sign. True if a history awaiting import has an attestation in epoch `now` or later. If `now` is
+/// unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -113,11 +112,9 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the history has attestations, and all of them are from before the epoch `now`. If so, the keys were in use elsewhere, and need a
-/// doppelganger check.
+/// Whether the history has attestations, all before the current epoch. Such keys were used elsewhere and need a doppelganger check.
 ///
-/// An attestation from `now` or later suggests that this cluster's old shares are still signing. The check would mistake them for a
-/// doppelganger, so this returns false.
+/// A newer attestation probably comes from this cluster's old shares, which the check would mistake for a doppelganger.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -131,8 +128,8 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file which shows that Phalanx has used this directory, such as the ledger or a history to import. If such a file exists but
-/// the ledger is missing, the ledger may be lost, so do not create an empty ledger.
+/// Returns a file that Phalanx has left in this directory. If there is one, the caller must not create an empty ledger: an earlier ledger
+/// might have been lost.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -140,9 +137,10 @@ pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> 
     first_existing(traces_of_a_node(data).into_iter().chain(declaration::places(data)))
 }
 
-/// Returns the paths of the ledger, and of the files that a node leaves behind once it has had a ledger. The files need not exist.
+/// Returns the paths that would show that a node has run here: the ledger and its companion files. They need not exist.
 fn traces_of_a_node(data: &DataDirectory) -> Vec<PathBuf> {
     let history_files = declaration::places(data);
+    // A history file gets this suffix once a ledger has imported it.
     let imported_histories =
         history_files.iter().map(|file| declaration::with_suffix(file, names::IMPORTED_SUFFIX));
     let write_ahead_log = declaration::with_suffix(data.ledger(), names::LEDGER_LOG_SUFFIX);

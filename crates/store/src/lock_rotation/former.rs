@@ -51,7 +51,7 @@ impl FormerShares {
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
             // Even the running lock can have an archive: after an interrupted switch, or after the operator has gone back to this lock by
-            // hand. The node still needs these shares, unless the operator has left the cluster.
+            // hand. The node still needs the shares in that archive, unless the operator has left the cluster.
             let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
             if is_still_needed {
                 continue;

@@ -53,8 +53,6 @@ impl LockRotation {
         // overwritten the original.
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let replacement_proofs = ends::read(&paths.data, &former, key)?;
-        // The plan decides which file operations are needed. That depends on an interrupted earlier attempt, on whether the next lock comes
-        // from a backup, on whether the old shares expire, and on whether pending exits stay valid.
         let plan = Plan {
             has_begun: self.is_switching(),
             is_recovered: ledger_setup::exists(&self.directory.join(RECOVERED))?,
@@ -85,7 +83,7 @@ impl Switching<'_> {
     fn carry_out(&mut self, operation: Operation) -> Result<(), Error> {
         let data = &self.paths.data;
         match operation {
-            Operation::PutNextAway => self.put_next_away(),
+            Operation::PutNextAway => self.archive_outdated_next_lock(),
             Operation::SelectExits { are_carried } => self.delete_unwanted_exits(are_carried),
             Operation::MarkSwitching => {
                 replace_file(&self.lock_rotation.directory.join(SWITCHING), &[], 0o644)
@@ -118,7 +116,7 @@ impl Switching<'_> {
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
-            Operation::CarryNotes => self.carry_notes(),
+            Operation::CarryNotes => self.carry_over_files(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
                 self.lock_rotation.remove()?;
@@ -128,9 +126,8 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives an outdated next lock. This happens if the lock only adds validators, and another change has since replaced the key shares
-    /// that it builds on.
-    fn put_next_away(&self) -> Result<(), Error> {
+    /// Archives a next lock that adds validators, but is outdated because the cluster has since replaced its key shares.
+    fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
@@ -150,7 +147,7 @@ impl Switching<'_> {
             let is_wanted = keep_exits && originals.has(key, copy.epoch);
             !is_wanted
         })?;
-        // This directory later takes the place of the old directory of exits. So it must exist even if it is empty.
+        // Create the new exits directory even if it stays empty: the switch puts it in place of the old one.
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
@@ -181,21 +178,21 @@ impl Switching<'_> {
     fn replace_signatures(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         remove_directory(&data.path(names::SELECTIONS))?;
-        let signed_again = self.lock_rotation.directory.join(names::EXITS);
+        let new_exits_dir = self.lock_rotation.directory.join(names::EXITS);
         let exits = data.path(names::EXITS);
-        // `signed_again` exists unless an earlier attempt has already moved it into place.
-        if signed_again.exists() {
-            // Move the notes of cancelled exits into `signed_again`, so that they survive the deletion of the old directory.
+        // `new_exits_dir` exists unless an earlier attempt has already moved it into place.
+        if new_exits_dir.exists() {
+            // Move the notes of dropped exits to the next lock's exits directory, because the current one is about to be deleted.
             ExitStore::partial(data).move_notes(&self.lock_rotation.exits())?;
             remove_directory(&exits)?;
-            rename_if_there(&signed_again, &exits)?;
+            rename_if_there(&new_exits_dir, &exits)?;
         }
         sync_parent(&exits)
     }
 
-    /// Re-indexes the peers' watermarks for the next lock's operator positions. Then installs the files that `names::TABLE` marks as
-    /// `Brought`, and deletes those marked as `Removed`.
-    fn carry_notes(&self) -> Result<(), Error> {
+    /// Renumbers the peers' watermarks for the next lock. Moves in the files that come with that lock (`Brought`), and deletes the obsolete
+    /// ones (`Removed`).
+    fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
         for row in names::TABLE {
@@ -228,8 +225,7 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
     for keystore in to_move {
         let target = free.next().expect("a directory has fewer files than there are numbers");
-        // The password file moves first. If the node crashes before the keystore follows, the number is still free, because only keystores
-        // occupy numbers. The next attempt then picks the same number, so the two files match again.
+        // Move the password file first. After a crash in between, `keystore-N.json` is still missing, so the retry picks the same N.
         move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
         move_or_copy(&keystore, &target)?;
     }

@@ -26,8 +26,8 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// Sign only above any signature that the ledger may have lost. `Above(bound, floor)`: lost signatures are at or below `bound`, and the
-    /// ledger refuses at or below `floor`. Nothing is signed until `floor >= bound`.
+    /// `Above(bound, floor)`: the ledger might have lost signatures up to `bound`, and refuses messages up to `floor`. Signing starts once
+    /// `floor` reaches `bound`.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
