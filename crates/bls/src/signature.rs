@@ -131,8 +131,8 @@ impl fmt::Debug for PartialSignature {
 /// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
 /// same shares.
 ///
-/// A list determines the signature that `share` should have made. If interpolation is cheaper than decoding, this function interpolates
-/// that signature and compares its encoding with the given bytes. In a cluster of four, this is four times as fast as decoding.
+/// `share`'s signature can be interpolated from such a list. If that is cheaper than decoding, this function does so and compares the
+/// encodings. In a cluster of four, this is four times as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

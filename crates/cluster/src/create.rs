@@ -60,8 +60,8 @@ pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -
         .map(|node| OperatorEntry { enr: node.enr.to_string(), ..OperatorEntry::default() })
         .collect();
     let definition = define(options, secret_keys.len(), operators, randomness)?.with_hashes()?;
-    // Relays refuse a timestamp from before genesis, so a new key is registered at genesis. An existing key is registered at the current
-    // time, because relays ignore a registration that is older than the one they have.
+    // A new key gets the earliest timestamp that relays accept: genesis. An existing key gets the current time, to supersede its earlier
+    // registration.
     let genesis_time = options.network.genesis_time;
     let registered_at = if are_keys_new { genesis_time } else { genesis_time.max(options.timestamp) };
     let mut validators = Vec::new();

@@ -161,7 +161,7 @@ impl Signed {
         }
     }
 
-    /// Whether a signature of this message may be sent only to peers that speak Phalanx's own *fast protocol*.
+    /// Whether this message's signature must be withheld from peers that lack Phalanx's *fast protocol*.
     ///
     /// Peers without that protocol would mishandle two messages:
     ///

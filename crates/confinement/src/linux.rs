@@ -39,8 +39,7 @@ pub fn obstacle() -> io::Result<Option<String>> {
 
 /// Applies Landlock and seccomp to the calling thread. Returns an explanation if either mechanism is unavailable.
 fn try_confining_thread() -> io::Result<Option<String>> {
-    // Both explanations name the two possible causes. Either the kernel lacks the mechanism, or the service manager or the container
-    // runtime has installed a filter that blocks the mechanism's system calls.
+    // A failure means that the kernel lacks the mechanism, or that systemd or the container runtime blocks its system calls.
     if let Err(error) = restrict_file_access(&[]) {
         let why = "the kernel has no Landlock, or a filter of the service or the container refuses its calls";
         return explain_if_unavailable(error, why);
@@ -106,7 +105,8 @@ pub fn detach(name: &CStr) -> io::Result<()> {
         if let Some(descriptor) = number
             && descriptor > libc::STDERR_FILENO
         {
-            // SAFETY: nothing in this process owns a descriptor yet. The descriptor of the directory listing is already closed.
+            // SAFETY: no Rust value owns a descriptor yet. The list includes the one used to read it, which is closed, so closing it again
+            // only fails.
             unsafe { libc::close(descriptor) };
         }
     }
@@ -128,8 +128,7 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
     restrict_file_access(&places)?;
-    // If the kernel evicts an unused `/proc` entry, its Landlock rule is lost. `readable` can contain such paths, so keep the descriptors
-    // open.
+    // Keep the descriptors open. Otherwise the kernel could evict a `/proc` entry in `readable`, and its Landlock rule with it.
     std::mem::forget(places);
     filter::apply()
 }

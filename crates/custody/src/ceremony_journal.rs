@@ -124,7 +124,7 @@ impl CeremonyJournal {
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            // A missing journal entry and a failed decryption get the same error, so the message has advice for both.
+            // A missing entry also counts as a failed decryption, so the advice covers both causes.
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,
@@ -197,13 +197,12 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
     }
 }
 
+const JOURNAL_IS_IN_USE: &str = "another process takes part in the ceremony with it: stop that one first";
+
 /// Converts an SQLite error into an error with advice for the operator.
 fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
-        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-            // Another process has this journal open. The message asks the operator to stop that process.
-            journal_error(path, "another process takes part in the ceremony with it: stop that one first")
-        }
+        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => journal_error(path, JOURNAL_IS_IN_USE),
         _ => journal_error(path, &format!("{error}. {}", database_remedy(error))),
     }
 }

@@ -24,8 +24,7 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Returns the operator's consent to sign `exits` again with new key shares. The old share's signature on an exit proves that consent,
-    /// so an exit without a valid signature is left out.
+    /// Returns consent to re-sign, with the new key shares, each of `exits` that the old share has validly signed.
     ///
     /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(

@@ -119,8 +119,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Replaces the set of slashed validators, for which the ledger permits nothing. Replacing the set means that a beacon node's wrong
-    /// report has an effect only until the next report.
+    /// Replaces the set of slashed validators, for which the ledger permits nothing. The old set is discarded, so the next report corrects
+    /// a beacon node's mistake.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         (self.ask)(Request::SetSlashed(validators)).await;
     }
@@ -164,8 +164,8 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// A full block and a bare `Signed::BlockRoot` have the same signing root, but only the block may be signed. So the map is keyed by
-/// (signing root, whether a permit can cover the message).
+/// A bare `Signed::BlockRoot` has its block's signing root, but must never be signed. The `bool` in the key keeps the two in separate
+/// groups.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

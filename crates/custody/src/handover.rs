@@ -1,7 +1,7 @@
 //! The handover from old key shares to new shares (docs/decisions/0013). This module executes the commands that a ceremony sends to the
 //! ledger of the old shares. It also builds the initial signing history of the new shares.
 //!
-//! Every command may be repeated, because a caller that got no reply cannot know whether the command took effect.
+//! Every command is idempotent, because a caller that gets no reply has to retry.
 
 use cluster::GroupKey;
 use eth::Epoch;
@@ -52,12 +52,11 @@ pub fn execute<S: Store>(
     Ok(match command {
         // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
-        // The ledger has already promised a handover, so `require_no_promise` refuses the command.
-        Command::SignedUpTo if ledger.handover().is_some() => require_no_promise(ledger),
-        // The shares may still sign in the current epoch, so never report an earlier epoch.
-        Command::SignedUpTo => {
-            Reply::SignedUpTo(ledger.signed_up_to(slots_per_epoch).max(clock.current_epoch()))
-        }
+        Command::SignedUpTo => match ledger.handover() {
+            Some(promise) => already_promised(promise.last_epoch),
+            // Report at least the current epoch, because the shares might yet sign in it.
+            None => Reply::SignedUpTo(ledger.signed_up_to(slots_per_epoch).max(clock.current_epoch())),
+        },
         Command::Promise(last) => {
             let outcome = ledger.promise_handover(Handover { last_epoch: last, slots_per_epoch })?;
             match outcome {
@@ -75,7 +74,8 @@ pub fn execute<S: Store>(
 
 /// Like [`execute`], for a lock that is proven to be replaced. The shares' last epoch is then permanent.
 ///
-/// `Release` reports success, but changes nothing. `Promise(last)` gets the reply `Late` if the shares have signed after the epoch `last`.
+/// `Release` reports success, but changes nothing. `Promise(last)` replies `Late` if the shares have signed after `last`, even if the
+/// ledger would accept the promise.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -96,12 +96,17 @@ pub(crate) fn execute_after_expiry<S: Store>(
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
-        Some(Handover { last_epoch: last, .. }) => Reply::Refused(format!(
-            "the cluster was changed before, and these key shares stop after epoch {last}. Change the new cluster lock \
-             instead of this one. If that change failed and no operator has a new lock, stop this node and run `phalanx \
-             slashing resume --no-new-shares`"
-        )),
+        Some(promise) => already_promised(promise.last_epoch),
     }
+}
+
+/// Returns the refusal of a ledger that has already promised to sign nothing after the epoch `last`.
+fn already_promised(last: Epoch) -> Reply {
+    Reply::Refused(format!(
+        "the cluster was changed before, and these key shares stop after epoch {last}. Change the new cluster lock \
+         instead of this one. If that change failed and no operator has a new lock, stop this node and run `phalanx \
+         slashing resume --no-new-shares`"
+    ))
 }
 
 /// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.

@@ -97,8 +97,8 @@ impl KeyCeremony {
     /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
     /// The signatures of the operators' wallets are not checked.
     pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
-        // The cluster may be unable to sign if an operator lacks its shares. So this node finishes only with proof that all operators have
-        // theirs. The proof is the nodes' signatures in the lock, which exist only from version 1.7 on.
+        // Finish only with proof that every operator has its shares, or the cluster might be unable to sign. The lock's node signatures are
+        // that proof; locks before version 1.7 lack them.
         if lock.definition.version < FormatVersion::V1_7 {
             return None;
         }

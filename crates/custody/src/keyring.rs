@@ -128,11 +128,8 @@ impl Keyring {
         keyring
     }
 
-    /// Converts a [`Permit`] into the [`SigningPermit`] that signing requires. Keeps only the validators for which this keyring has the
-    /// whole key, as opposed to a share. The validator client of a test network signs with such keys.
-    ///
-    /// A [`SigningPermit`] normally proves that a record is on disk, but `permit` may come from an in-memory ledger. The conversion is safe
-    /// anyway, because the holder of a whole key can sign without any permit.
+    /// Makes a [`SigningPermit`] for whole keys only, as a test network's validator client has them. `permit` need not be on disk, because
+    /// the holder of a whole key could sign without a permit anyway.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

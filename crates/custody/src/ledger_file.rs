@@ -32,8 +32,7 @@ use crate::Error;
 pub struct Owner {
     /// The network.
     pub genesis_validators_root: Root,
-    /// The hash of the node's cluster lock. The ledger stores this hash, but keeps its history when a change of the cluster replaces the
-    /// lock.
+    /// The hash of the node's cluster lock. The signing history stays valid when the lock changes.
     pub lock_hash: Root,
     /// The lock's validators.
     pub validators: Vec<GroupKey>,
@@ -81,7 +80,7 @@ impl SqliteStore {
         open::open(path, Some(owner))
     }
 
-    /// Opens the ledger, or creates it if there is none. The caller decides when this is allowed.
+    /// Opens the ledger, or creates it if there is none. The caller must check that it is safe to start with an empty ledger.
     ///
     /// # Errors
     /// The errors of [`open`](SqliteStore::open) for an existing file, and of [`create`](SqliteStore::create) for a new file.

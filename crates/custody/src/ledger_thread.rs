@@ -158,7 +158,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                     self.execute(command, &clock).unwrap_or_else(|error| Reply::Refused(error.to_string()));
                 let _ = answer.send(reply);
             }
-            // Without a ledger, the next two messages get no reply, which the handle reports as an error.
+            // In the two arms below, a closed ledger sends no reply. The handle reports that as an error.
             Message::PromisedHandover(answer) => {
                 if let Some(ledger) = &self.ledger {
                     let _ = answer.send(ledger.handover());
@@ -216,12 +216,12 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Save the lagging validators in `unreported` before writing. A failed write can still reach the disk; a retry would then find them
-        // up to date and never report them.
+        // Note the lagging validators before writing. A write that reports failure may still have reached the disk, and a retry would then
+        // see no lag to report.
         let certainly_behind = ledger.lacking(&seen);
         insert_or_replace(&mut self.unreported, certainly_behind);
-        // `reconcile` stores the watermarks from `seen`, and returns the validators that are certainly or possibly behind. Those certainly
-        // behind are already in `unreported`.
+        // `reconcile` writes `seen`, and returns the validators that are or may be behind. Skip the certain ones: `unreported` already has
+        // them.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_certain());
         self.unreported.extend(possibly_behind);
@@ -234,7 +234,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
-        // If `expiry` is set, the last epoch is permanent, and the command must not withdraw it.
+        // `expiry` is a permanent last signing epoch, which no command can cancel.
         let reply = match self.expiry {
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
@@ -250,8 +250,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         // The ledger stores an expiry as a `Handover`.
         let expiry = Handover { last_epoch, slots_per_epoch: present.slots_per_epoch };
         self.expiry = Some(expiry);
-        // A failed write is safe: it closes the ledger, and `restore` writes the shares' last allowed epoch before the ledger is used
-        // again.
+        // If the write fails, the ledger closes. `restore` repeats the write when the ledger is reopened.
         if let Some(ledger) = &mut self.ledger
             && let Err(error) = ledger.expire(expiry)
         {
@@ -280,8 +279,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // Keep the original `inherited` (what earlier processes signed). Reopening would add this process's signatures to it, and so hide
-        // lost records from the rollback check.
+        // The reopened ledger counts this process's signatures as inherited, which could hide lost records from the rollback check. So put
+        // the original `inherited` back.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
@@ -302,7 +301,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         if let Some(handover) = self.promised_handover {
             let acceptance = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
-            // The ledger refuses this limit if the shares have already signed in a later epoch.
+            // The ledger refuses `handover` if the shares have already signed after its last epoch.
             acceptance.map_err(|epoch| {
                 format!(
                     "it has signed in epoch {epoch}, after its key shares expired in epoch {}",
@@ -324,10 +323,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// Caps a peer's report of this node's highest signed epochs and slot, so that they lie at most one epoch in the future.
+/// Caps `mark` at one epoch from now. `mark` is the highest epochs and slot that a peer claims this node has signed.
 ///
-/// The ledger signs nothing below such a `mark`, and never lowers it. So a mark far in the future would stop its validator permanently. An
-/// honest peer never reports more than a few slots ahead.
+/// The ledger signs nothing below a mark, and never lowers it. So a mark far in the future would stop its validator permanently. An honest
+/// peer never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.

@@ -101,8 +101,8 @@ impl NodeShares {
     /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
     /// parsed appendix.
     ///
-    /// The appendix is returned only as parsed JSON. Raw bytes would leak secret keys if `share_count` were too low, because the extra keys
-    /// would count as appendix. Parsing fails in that case, and the result is `None`.
+    /// If `share_count` is too low, the remaining secret keys land in the appendix. Parsing it as JSON then fails, so they are never
+    /// returned.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

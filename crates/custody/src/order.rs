@@ -96,8 +96,7 @@ impl OrderedMessage {
     /// Returns the ledger entry (*item*) that a permit must list before this message is signed. Only attestations and full blocks have an
     /// item.
     ///
-    /// A [`Signed::BlockRoot`] deliberately has none, because its slot cannot be checked without the block. But `required_authorization`
-    /// still demands a permit for it, so it is never signed.
+    /// A [`Signed::BlockRoot`] is never signed: it needs a permit, but has no item, because its slot cannot be checked without the block.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {

@@ -62,7 +62,8 @@ impl Custody {
         Custody { state, handle }
     }
 
-    /// Sets the keyring and the chain for signing. The keyring may still be filled later. Only the first call has an effect.
+    /// Sets the keyring and the chain for signing. The keyring can be empty now; keys added later are used too. Only the first call has an
+    /// effect.
     pub fn set_keyring_and_spec(&self, keyring: &NodeKeyring, spec: Arc<Spec>) {
         self.state.spec.get_or_init(|| spec);
         self.state.keyring.get_or_init(|| keyring.shared());
@@ -118,15 +119,19 @@ impl std::ops::Deref for Custody {
 
 impl SharedState {
     async fn answer(self, request: Request) -> Option<Answer> {
-        let notify = async |message| self.requests.send(message).await.ok().map(|()| Answer::Done);
+        let notify = async |message| {
+            self.requests.send(message).await.ok()?;
+            Some(Answer::Done)
+        };
         match request {
             Request::Check(items) => {
                 self.ask(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
             }
-            // `Permit` records the items. `PermitToSign` only confirms that items are already recorded.
+            // Records the items in the ledger.
             Request::Permit(items) => {
                 self.ask(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
             }
+            // Checks that the items are recorded, and writes nothing.
             Request::PermitToSign(items) => {
                 let result = self.ask(|reply| Message::PermitToSign(items, reply)).await?;
                 Some(Answer::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
@@ -211,8 +216,7 @@ fn sign_if_permitted(
     };
     let permitted_keys = keys.iter().filter(|key| is_permitted(key));
     let (hashed, signatures) = keyring.sign_root(root, permitted_keys);
-    // `signatures` has entries only for the permitted keys, so go through `keys` again and fill in the refusals. An entry is `None` if the
-    // keyring lacks that share.
+    // `signatures` has one entry per permitted key (`None` if the keyring lacks the share). Merge in the refusals, in the order of `keys`.
     let mut signatures = signatures.into_iter();
     let mut results = Vec::with_capacity(keys.len());
     for key in keys {

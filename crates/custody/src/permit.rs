@@ -56,7 +56,7 @@ impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         // Permit every validator for which the ledger has already recorded the requested message.
         let recorded = ledger.permit_again(request)?;
-        // No further filter is needed, because this store's records are durable.
+        // Every record in this store is already on disk, so every granted validator may sign.
         let may_sign = |_: &GroupKey| true;
         Ok(SigningPermit::new(&recorded, may_sign))
     }

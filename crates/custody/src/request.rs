@@ -50,8 +50,7 @@ pub enum ReducedMessage {
     Attestation(AttestationData),
     /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
-    /// Any other message, as its domain type, epoch and root. It is signed only if a signature of that domain type cannot cause a loss of
-    /// stake or move funds.
+    /// Any other message, given by domain type, epoch and root. Refused if that domain type can lose stake or move funds.
     Other(DomainType, Epoch, Root),
 }
 

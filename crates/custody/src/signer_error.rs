@@ -27,7 +27,7 @@ pub enum SignerError {
         /// What went wrong.
         why: String,
     },
-    /// The remote signer or this node does not accept the other's certificate.
+    /// One side has rejected the other's TLS certificate.
     #[error("no connection to the remote signer {signer}, because a certificate is not accepted: {why}")]
     Certificate {
         /// The signer's URL.

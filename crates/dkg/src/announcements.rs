@@ -47,8 +47,8 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Begins to broadcast one of our announcements, by asking the caller to encode it. The caller's answer goes to [`Self::begin`], which
-    /// collects the endorsements.
+    /// Asks the caller to encode one of our announcements. The caller then passes the encoding to [`Self::begin`], which collects
+    /// endorsements.
     pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
@@ -130,8 +130,8 @@ impl Announcements {
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // The announcement carries our endorsement, but that could be from an earlier attempt whose journal we lost. The sender could then
-        // have two endorsed announcements on this topic. So require that we endorsed this digest in the current attempt.
+        // Require that we endorsed this digest in the current attempt. Otherwise the sender could reuse an endorsement from an attempt that
+        // we have forgotten, and so hold two endorsed announcements on one topic.
         let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
         if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));

@@ -221,8 +221,8 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may need only this node's messages
-            // to finish.
+            // Once this node has signed the lock, it continues even if a peer gives up. This node's messages may be all that another
+            // operator still needs to finish.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
@@ -304,7 +304,7 @@ impl Ceremony {
         }
     }
 
-    /// Returns the operators whose key shares have yet to sign in the current stage. The list may be partial.
+    /// Returns some of the operators whose key shares have not signed in this stage. Empty only if this node waits for nobody.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();

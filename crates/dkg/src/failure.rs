@@ -94,8 +94,7 @@ pub enum Cause {
     /// In a resharing, the dealer distributed a secret other than its old key share.
     #[error("it distributes something else than its old share of validator {0}")]
     OldShare(u32),
-    /// A dealer has withheld valid shares of this validator. At least a threshold of members have complained about the dealer, so at least
-    /// one complaint is honest. In the error text, "it" is the dealer.
+    /// At least a threshold of members have complained about a dealer, so at least one honest member got no valid share.
     #[error(
         "so many operators did not get their share of validator {0} from it that not all of them can lie"
     )]

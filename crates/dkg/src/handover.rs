@@ -125,7 +125,7 @@ impl HandoverAgreement {
         self.last_epoch(plan)
     }
 
-    /// Whether this node has old shares, and their last epoch is agreed. In a resharing, the dealers are the holders of old shares.
+    /// Whether this node is a dealer (it holds old shares) and the old shares' last epoch is agreed.
     pub(crate) fn limits_our_shares(&self, plan: &Plan) -> bool {
         self.last_epoch(plan).is_some() && plan.is_dealer(plan.me())
     }
@@ -152,8 +152,8 @@ impl HandoverAgreement {
 
 /// Hashes the session together with the reporting operator, because an endorsed report does not name its sender.
 ///
-/// Otherwise a liar could send some peers a copy of an honest operator's endorsed report under the liar's name, and send the others a
-/// different report. The peers would compute different last epochs.
+/// Otherwise a liar could pass off an honest operator's endorsed report as its own. By sending that to some peers and its real report to
+/// the rest, it would make them compute different last epochs.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

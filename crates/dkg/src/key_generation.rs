@@ -24,7 +24,7 @@ impl KeyGeneration {
     /// - Otherwise, use the definition's algorithm.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         let definition_names_pedersen = plan.definition.dkg_algorithm == "pedersen";
-        // In a new cluster the operators' clients are unknown, so assume that some run Charon.
+        // `is_phalanx_only` is false for a new cluster, whose operators' clients are unknown.
         let may_include_charon = !plan.is_phalanx_only();
         if plan.is_reshare() || (definition_names_pedersen && may_include_charon) {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))

@@ -46,7 +46,7 @@ pub enum Output {
     },
     /// Send a member its secret shares. No other peer may see these shares.
     Shares {
-        /// The member.
+        /// The recipient.
         to: PeerIndex,
         /// One share for each validator.
         shares: Vec<Share>,

@@ -121,8 +121,7 @@ impl Pedersen {
             announced.record(key, plan.validators() as usize);
             return Ok(());
         }
-        // A valid message has at most one entry per member of the new cluster, or one per operator that takes part. Allow the larger of
-        // these two counts. A longer message must contain an invalid operator index.
+        // No valid list is longer than the new cluster's size or the number of participants, whichever is larger.
         let max_entries = plan.members().len().max(plan.operators().into());
         if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
@@ -145,8 +144,8 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // Fail on an excess message instead of dropping it. A resend would not help: the journal skips duplicates, so a replay after a
-        // crash would see only the copy that was dropped.
+        // Fail instead of dropping an excess message. The journal records only a message's first copy, so a replay would drop it again and
+        // never see the resend.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
             // `OperatorIndex` is the cause for any unexpected message.
@@ -271,14 +270,14 @@ impl Pedersen {
         for peer in plan.others() {
             let announced = self.share_keys.get(&peer).unwrap_or(&no_keys);
             let is_announced = |position| self.has_announced_share_key(plan, peer, announced, position);
-            let has_announced_all = self.current.clone().all(is_announced);
-            if has_announced_all {
+            let all_keys_match = self.current.clone().all(is_announced);
+            if all_keys_match {
                 continue;
             }
-            // The peer's key is missing or wrong. It is wrong if the peer is due a share and has already announced all keys of this batch.
-            let has_announced_enough = announced.keys.len() >= self.current.end;
+            // An expected key has not arrived. If the peer gets a share and has sent all keys of this batch, one of them is wrong.
+            let has_sent_all_keys = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
-            if has_announced_enough && gets_share {
+            if has_sent_all_keys && gets_share {
                 return Err(Failure { culprits: Vec::new(), cause: Cause::ShareKeys(peer) });
             }
             missing.push(peer);
@@ -286,8 +285,8 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether `peer` has announced the expected public key share for the validator at `position`. Also true if this node need not wait for
-    /// that announcement.
+    /// Whether `peer` has announced the expected public key share for the validator at `position`. Also true if `peer` is leaving and all
+    /// nodes run Phalanx, because no announcement is needed.
     fn has_announced_share_key(
         &self,
         plan: &Plan,
@@ -299,7 +298,7 @@ impl Pedersen {
             // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
             let has_arrived = announced.empty_count > position;
             // Charon gets confused if our deals for the next validator arrive before the peer's announcement for this validator. Wait for
-            // it, unless all nodes run Phalanx.
+            // that announcement, unless all nodes run Phalanx.
             return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {

@@ -56,7 +56,7 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decoding is slow. After signing, this node only waits, so it uses that time to decode the sets that it will combine.
+    /// If this node has already signed, it is idle, so it does the slow decoding now instead of when combining.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -165,7 +165,7 @@ impl Signatures {
         keys: &[Keys],
     ) -> Result<Vec<Vec<PartialSignature>>, Failure> {
         let sets = self.sets.get(&object).into_iter().flat_map(PerOperator::iter);
-        // First decompress the signatures of `threshold` operators, the quorum. Some of them were decoded when they arrived.
+        // First decode the sets of the quorum (`threshold` operators). `decoded_sets` caches the sets that were decoded on arrival.
         let (quorum, others): (Vec<_>, Vec<_>) = sets.partition(|(from, _)| is_in_quorum(plan, *from));
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
@@ -216,8 +216,7 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
-    // Use `threshold` consecutive shares that include ours: those ending at our share number, or the first `threshold` if our number is
-    // lower.
+    // Use `threshold` consecutive shares that include ours. The last of them is `max(our number, threshold)`.
     let last = own_share.number().max(plan.threshold());
     let first = last - plan.threshold() + 1;
     (first..=last).contains(&their_share.number())
@@ -238,10 +237,11 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
     (messages, signatures)
 }
 
-/// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails on other validators or an invalid point.
+/// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails if `set` does not name exactly the validators of
+/// `keys`, or has an invalid point.
 ///
-/// If `known_partials` is given (per validator, the signatures of `threshold` other operators), interpolates the expected signatures and
-/// compares their bytes with `set`, which is faster than decompressing.
+/// `known_partials` has `threshold` other signatures per validator. With them, the expected signatures are interpolated and compared with
+/// `set`. That is faster than decompressing.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

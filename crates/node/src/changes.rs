@@ -155,7 +155,7 @@ impl Changes<'_> {
     /// is refused as too late.
     fn start_due_actions(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
-        // A node that has never seen a suggestion has no directory for them. Taking the file lock would create that directory.
+        // Skip the file lock if there have been no suggestions, because taking it would create their directory.
         let has_work = self.stored.directory().exists() || self.ceremony.suggestion().is_some();
         if !has_work {
             return Ok(());
@@ -192,8 +192,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators hold signed exits. Exit signatures never expire, so the record is kept apart from the board (the list of
-    /// suggested changes), which is deleted when the node switches locks.
+    /// Records which operators hold signed exits. Exit signatures never expire, but the board of suggestions is deleted at each lock
+    /// switch. So the record has its own file.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
@@ -251,8 +251,8 @@ impl Changes<'_> {
     /// Begins the suggestion's ceremony. A sandboxed node must first restart unconfined, because a ceremony needs the key shares.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
-        let is_unconfined = self.recovery.context.unconfined_reason.is_some();
-        if !is_unconfined {
+        let is_confined = self.recovery.context.unconfined_reason.is_none();
+        if is_confined {
             return Ok(());
         }
         self.ceremony.begin(id)?;
@@ -293,7 +293,7 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // A change is proven only when enough operators report it. If many leave, too few remain, so leaving operators report too.
+        // Leaving operators report too, because the remaining ones may be too few to prove the change.
         //
         // Skip the report if the last epoch is unknown. Without that epoch, the report would wrongly say that the key shares are unchanged.
         if last_epoch.is_some() {

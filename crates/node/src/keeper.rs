@@ -62,8 +62,8 @@ pub(crate) struct Keeper {
     stop: CancellationToken,
     /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
     ///
-    /// `run` waits for the signal, and then calls its `prepared` callback. The signal is never sent if another process holds the ledger,
-    /// because this start is bound to fail.
+    /// `run` waits for the signal, and then calls its `prepared` callback. If another process holds the ledger, startup will fail, so the
+    /// signal is not sent.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -82,8 +82,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock. Weak, because it can take megabytes. An unconfined node runs in this process and keeps it alive. With a confined
-    /// node, the keeper rereads the file when needed.
+    /// The cluster lock. Weak, because it can take megabytes. An unconfined node shares this process and holds the strong reference. With a
+    /// confined node, the keeper rereads the file when needed.
     lock: Weak<Lock>,
 }
 
@@ -138,7 +138,7 @@ impl Keeper {
             Request::Open { chain, has_new_shares, is_unused } => {
                 self.open(&chain, has_new_shares, is_unused).await.map(Answer::StartupChecks)
             }
-            // The node waits for more key shares to be decrypted.
+            // The node asks to be told when more key shares have been decrypted.
             Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
             Request::StoreChain(chain) => {
                 // Refuse the request until the ledger is open.
@@ -162,9 +162,8 @@ impl Keeper {
             Request::Usage => {
                 // Measure only the keeper's process, without the node's.
                 let keeper_usage = telemetry::usage::Usage::alone(std::process::id()).unwrap_or_default();
-                let cpu_time = keeper_usage.processor;
                 let logged_since_last_request = self.config.log_counters.take_news();
-                Ok(Answer::Usage { processor: cpu_time, logged: logged_since_last_request })
+                Ok(Answer::Usage { processor: keeper_usage.processor, logged: logged_since_last_request })
             }
             Request::AwaitStop => {
                 self.stop.cancelled().await;
@@ -196,7 +195,7 @@ impl Keeper {
         if is_used_by_other {
             return;
         }
-        // Cancelling the token is the signal.
+        // Wake the tasks that wait for `prepared`.
         self.prepared.cancel();
     }
 
@@ -269,8 +268,8 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // If a change has replaced this lock, the key shares have a last epoch, which an old copy of the ledger may lack. Copy it from the
-        // `ends` file into the ledger before any permit is requested, so that old and new shares never sign in the same epoch.
+        // If a change has replaced this lock, the key shares have a last epoch, which an old copy of the ledger may lack. Write that epoch
+        // from the `ends` file into the ledger before any permit is requested, so that old and new shares never sign in the same epoch.
         let change_outcomes = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = change_outcomes.last_epoch() {
             custody.expire(last).await;
@@ -300,7 +299,7 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
-            // The node wakes on any change of `progress`. The two counters exist only to cause such a change.
+            // `uses` and `reports` are incremented only to wake the node, which watches `progress`.
             let notify_of_usable_shares = || sender.send_modify(|progress| progress.uses += 1);
             let notify_of_log_line = || sender.send_modify(|progress| progress.reports += 1);
             let has_any_share = keystores.decrypt(notify_of_usable_shares, notify_of_log_line);
@@ -326,7 +325,7 @@ impl Keeper {
             return Err(refused("the chain has another clock than the ledger"));
         }
         if let Some(trusted_chain) = ChainFile::of(&self.config.data).known(network)? {
-            // This call fails if the node's constants contradict the trusted constants.
+            // Fails if the chain spec that the node reports contradicts the trusted one.
             trusted_chain.admit(&chain.spec).map_err(refused)?;
         }
         Ok(chain)
@@ -352,7 +351,7 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // The keeper cannot know whether a peer holds a parcel. Assume that one does, so that no recovery key that the node could rightly
+        // The keeper cannot know whether a peer holds a parcel. Assume that one does: that allows the most recovery keys, so no valid
         // request is refused.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
@@ -408,10 +407,9 @@ impl Keeper {
     }
 }
 
-/// Checks that the ledger exists or may be created, and reads the keystores.
+/// Checks that the ledger exists or that creating it is allowed, and reads the keystores.
 ///
-/// At the first start in a Charon node's directory, this function also records on disk that a new ledger may be created. With `is_trial`,
-/// the caller only tests whether the node could start, and nothing is written.
+/// The first start in a Charon directory writes the marker file that allows a new ledger. With `is_trial`, nothing is written.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
@@ -419,12 +417,12 @@ pub(crate) fn read_files(
 ) -> Result<Option<Keystores>, Error> {
     match (begins_after_charon(config)?, is_trial) {
         (false, _) => ledger_setup::require(&config.data)?,
-        // The node takes over from Charon, and has no ledger yet. Declare on disk that a new ledger may be created.
+        // The node takes over from Charon, and has no ledger yet. Write the marker file that allows a new ledger.
         (true, false) => {
             ledger_setup::declare_after_charon(&config.data)?;
             ledger_setup::require(&config.data)?;
         }
-        // A dry run does not declare that a new ledger may be created. So skip `require`, which needs that declaration.
+        // `require` needs the marker file that allows a new ledger. A trial writes none, so skip the call.
         (true, true) => {}
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);

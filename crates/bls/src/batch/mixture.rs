@@ -28,7 +28,8 @@ impl Factor {
     /// The number of bits of a factor's absolute value.
     pub(super) const BITS: usize = 66;
 
-    /// Creates a factor from random values below [`BASE`], lowest digit first. Subtracting `LARGEST` turns each value into a signed digit.
+    /// Builds a factor digit by digit, lowest first. Each digit is `next_value() - LARGEST`, where `next_value` is random and below
+    /// [`BASE`].
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }

@@ -123,8 +123,8 @@ fn a_wrong_signature_is_never_accepted() {
         let way = ways[random.below(ways.len())];
         let first = random.below(size);
         let (second, third) = ((first + 1) % size, (first + 2) % size);
-        // `Pair` and `Triple` add points that sum to zero. `WeightedPair` adds a·X and −b·X with a, b in 1..=4, to catch batch factors that
-        // are too small.
+        // `Pair` and `Triple` corrupt signatures with offsets that cancel out. `WeightedPair` uses the offsets a·X and −b·X (X a random
+        // point, a and b in 1..=4), which can cancel if the batch factors are too small.
         let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
         let mut add = |at: usize, offset: &blst_p2| {
             claims[at].signature = points::sum(&claims[at].signature, offset);

@@ -104,7 +104,7 @@ impl<'a> Verifier<'a> {
             // `mix` multiplies each signature by a random factor, and adds the products. It also does the subgroup check.
             let factors = coefficients.factors(entries.len());
             let signature_sum = mix(&signatures(entries), &factors)?;
-            // Each key needs the same factor as its signature, but `verify_mixture` takes only unsigned factors. So use (-k)·P = k·(-P).
+            // `verify_mixture` takes only unsigned factors, so for a negative factor negate the key instead: (-k)·P = k·(-P).
             let (adjusted_entries, magnitudes) = move_signs_to_keys(entries, &factors);
             return Some(self.verify_mixture(&signature_sum, &adjusted_entries, &magnitudes, Factor::BITS));
         }

@@ -35,8 +35,8 @@ impl Combination<'_> {
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 
-        // A task is *settled* once it has a combined signature. Its good signatures then suffice to interpolate any other share's
-        // signature. A suspect is invalid if it differs from the interpolated signature. This comparison is cheaper than a pairing check.
+        // A task with a combined signature has enough good partial signatures to interpolate the others. So check each remaining one
+        // against its interpolated value, which is cheaper than a pairing.
         let mut unsettled = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];

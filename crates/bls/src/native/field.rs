@@ -50,7 +50,7 @@ pub(super) fn invert_all(values: &mut [blst_fp2]) {
         product = multiply(&product, value);
     }
     let mut inverse = invert(&product);
-    // Going backwards, `inverse` is the inverse of the product of all values up to and including `value`.
+    // Loop invariant: `inverse` = 1 / (`first` · … · `value`).
     for (value, prefix_product) in others.iter_mut().zip(&prefix_products).rev() {
         let inverse_of_value = multiply(&inverse, prefix_product);
         inverse = multiply(&inverse, value);

@@ -63,8 +63,8 @@ impl Multiples<G2> {
     /// Multiplies the table's point by each secret. Runs in constant time, and takes two thirds of the time of calling
     /// [`times`](Multiples::times) for each secret.
     ///
-    /// Each secret has a running sum, which gets one term for each digit position (*place*). The sums stay in affine form, so all additions
-    /// of one place can share one field inversion.
+    /// Each secret has a running sum, which gets one term for each signed base-32 digit (*place*). The sums stay in affine form, so all
+    /// additions of one place can share one field inversion.
     ///
     /// The affine formula fails if the sum and the term are equal or opposite. Both are multiples of the table's point P, say s·P and t·P.
     /// At place i, |s| < 32ⁱ, while |t| ≥ 32ⁱ unless t is zero. So a non-zero term never equals the sum or its opposite. That argument
@@ -82,8 +82,8 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The x-difference is inverted, so it must not be zero. At all digit positions but the last, it is zero only if sum and
-                // term are both the identity. In that case, use a dummy sum.
+                // We divide by term.x − sum.x. In this loop that is zero only if both points are the identity, so use a dummy sum in that
+                // case.
                 let are_both_identities = digits_or[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);

@@ -196,10 +196,10 @@ impl Curve for G2 {
 ///
 /// 1. ψ² multiplies by z², and ψ³ by −z³. So ψ² + ψ³ multiplies by z² − z³.
 /// 2. The group order is r = z⁴ − z² + 1. So (z + 1)·(z² − z³) = 1 − r, which is 1 modulo r.
-/// 3. Hence ψ² + ψ³ divides a point by z + 1. Applied to ((z + 1)/3)·P, it gives P/3.
+/// 3. So ψ² + ψ³ divides by z + 1. The integer k = (z + 1)/3 has only 63 bits, and (ψ² + ψ³)(k·P) = P/3.
 fn divide_by_three(point: &blst_p2) -> blst_p2 {
     let multiple = multiply_by_addition_chain(point);
-    // `multiple` is ((z + 1)/3)·P. Apply ψ² + ψ³ to it, in the form ψ²·(ψ + 1).
+    // `multiple` is k·P. Apply ψ² + ψ³ to it, in the form ψ²·(ψ + 1).
     psi(&psi(&sum(&psi(&multiple), &multiple)))
 }
 
@@ -229,7 +229,7 @@ fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
 /// Applies the endomorphism ψ (Galbraith and Scott, 2008), which conjugates the coordinates and multiplies x and y by constants.
 fn psi(point: &blst_p2) -> blst_p2 {
     static CONSTANTS: LazyLock<[blst_fp2; 2]> = LazyLock::new(|| {
-        // Derive the constants from a sample point. ψ multiplies a point by −Z, so the sample's image is known.
+        // ψ(P) = −Z·P for any point P of the subgroup. So solve for ψ's constants from one sample point and its multiple.
         let sample = hash_to_g2(b"any point", b"psi");
         let points = G2::to_affine(&[sample, G2::multiply(&sample, &Scalar::from_u64(Z))]);
         let original = points[0];

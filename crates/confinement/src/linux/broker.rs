@@ -1,7 +1,7 @@
 //! Opens, renames and deletes files for a confined process. Any request may be hostile.
 //!
-//! The broker never reads a file's content. To find a path's access right, the broker compares the literal path, and resolves neither links
-//! nor `..`. So a path with a link or `..` is refused unless that very spelling has a right. The confined process cannot create links.
+//! The broker never reads a file's content. Paths are compared literally with the allowed paths; links and `..` are not resolved. The
+//! confined process cannot create links.
 //!
 //! Each request goes to an idle thread, so a slow file does not delay other requests.
 

@@ -1,7 +1,7 @@
 //! The seccomp filter: the system calls that a confined process may make. All other calls go to the signal handler.
 //!
-//! Before Linux 7.1, Landlock cannot restrict all of these operations, so the filter forbids them: `truncate`, `chmod`, `chown`, using
-//! named Unix sockets, and sending signals. The filter also forbids starting processes, and every call that a node does not need.
+//! The filter forbids `truncate`, `chmod`, `chown`, named Unix sockets and signals, because Landlock cannot restrict them all before Linux
+//! 7.1. The filter also forbids starting processes, and every call that a node does not need.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -63,17 +63,17 @@ type Condition = (u8, SeccompCmpOp, c_int);
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
-        // This row allows what the handler itself does: opening a file relative to a directory descriptor, with none of the flags that
-        // modify a file. Libraries pass `AT_FDCWD`, so their calls go to the handler, which can ask the broker.
+        // Allow the handler's own read-only `openat` on a directory descriptor. `AT_FDCWD`, which libraries use, is not allowed, so their
+        // calls trap to the handler.
         (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(MODIFYING_FLAGS as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
-        // Allow `connect` only if the address is no longer than an IP socket address. Libraries pass a whole `sockaddr_un`, which is
-        // longer, so the call traps and goes to the broker. A short Unix address passes, but is harmless: all Unix sockets of this process
-        // are already connected.
+        // Allow `connect` only for addresses up to the size of an IP socket address. For a Unix socket, libraries pass a full
+        // `sockaddr_un`, which is larger, so that call traps to the broker. A short Unix address passes, but is harmless: all Unix sockets
+        // of this process are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
@@ -121,7 +121,7 @@ pub(super) fn apply() -> io::Result<()> {
 
 /// Tests whether seccomp is available, by installing an allow-all filter on this thread.
 pub(super) fn try_out() -> io::Result<()> {
-    // `Trap` is the action for a call that matches a rule. This filter has no rules, so every call gets `Allow`.
+    // This filter allows every call. It has no rules, so the required match action `Trap` never applies.
     install(BTreeMap::new(), SeccompAction::Allow, SeccompAction::Trap)
 }
 

@@ -51,7 +51,7 @@ pub(super) fn send(
     retry_on_intr(|| rustix::net::sendmsg(socket, parts, &mut control, flags | SendFlags::NOSIGNAL)).map(drop)
 }
 
-/// Receives one message. The returned bytes are empty if the peer has closed the socket, and `None` if the message exceeds the buffer.
+/// Receives one message. Returns an empty slice if the peer has closed the socket, or `None` if the message does not fit the buffer.
 pub(super) fn receive<'a>(
     socket: &OwnedFd,
     buffer: &'a mut [u8],

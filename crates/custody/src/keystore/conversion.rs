@@ -102,6 +102,9 @@ fn lock(directory: &Path) -> Result<File, Error> {
 const LINKS_OR_FOREIGN_LAYOUT: &str = "they are links, or in the layout of a validator client, which would not find them any more. Write \
     new ones into another directory with --output-dir";
 
+const DECRYPTED_KEYS_DIFFER: &str =
+    "they were not read back as they were written. Nothing is changed: check the disk";
+
 const PASSPHRASE_INSIDE_DIRECTORY: &str =
     "the file of the new passphrase is among them: keep it in another place";
 
@@ -154,8 +157,9 @@ fn write_draft(
     let written = in_parallel(keystores, processors(), |index, FoundKeystore { path, keystore, .. }| {
         let (encrypted, password) =
             encryption.encrypt(&loaded[index].secret).map_err(|fault| fault_of(path, fault))?;
-        let mut keystore = keystore.clone();
         let old_metadata = metadata(path)?;
+        // Replace only the encryption; keep the other fields.
+        let mut keystore = keystore.clone();
         keystore.json.crypto = encrypted.json.crypto;
         let files = write_keystore(
             &same_name_in(path, draft),
@@ -172,10 +176,7 @@ fn write_draft(
     let has_same_secrets =
         read_back.iter().map(|copy| &copy.secret).eq(loaded.iter().map(|original| &original.secret));
     if !has_same_secrets {
-        return Err(refusal(
-            draft,
-            "they were not read back as they were written. Nothing is changed: check the disk",
-        ));
+        return Err(refusal(draft, DECRYPTED_KEYS_DIFFER));
     }
     Ok(())
 }

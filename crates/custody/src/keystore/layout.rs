@@ -79,8 +79,8 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
                 let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
-                // If Lighthouse's definitions disable a key, another client might be signing with it. To use the key anyway, the operator
-                // copies it to a `keystore-*.json` file.
+                // Skip a key that Lighthouse's definitions disable: another client might be signing with it. The operator can override this
+                // by copying it to a `keystore-*.json` file.
                 if uses_client_layout && is_disabled {
                     broken.push(Error::Disabled { path });
                     continue;

@@ -117,7 +117,7 @@ pub fn write_directory_unless_stopped(
 
 /// Writes a keystore, and returns the paths of the written files.
 ///
-/// A keystore has either an `own_password`, which is written beside it, or is encrypted under the operator's passphrase.
+/// If `own_password` is given, it is written beside the keystore. Otherwise the keystore uses the operator's passphrase.
 pub(super) fn write_keystore(
     path: &Path,
     keystore: &Keystore,

@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // At startup, an in-use mark with an empty write-ahead log is treated as data loss. So clear the mark while the log is empty: from
-        // the checkpoint until `record_owner` writes.
+        // The checkpoint empties the write-ahead log. Clear the in-use mark first, or a crash before the next write would look like data
+        // loss.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
@@ -281,7 +281,7 @@ impl SqliteStore {
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
-        // Turning this option off lets SQLite delete the log when the connection closes.
+        // Let SQLite checkpoint and delete the log when the connection closes.
         let result = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false);
         result.map(|_| ()).map_err(|error| StoreError::caused("cannot close the log", error))
     }

@@ -62,7 +62,7 @@ impl SqliteStore {
         Ok((Contents { genesis_validators_root, validators: floors, records, handover }, validators, digest))
     }
 
-    /// Reads each validator with its *floor*, the lower bound below which nothing is signed. Includes the rows in `digest`.
+    /// Reads each validator with its *floor*, the lower bound below which nothing is signed. Adds each row to `digest`.
     fn read_validators(&self, digest: &mut Digest) -> rusqlite::Result<BTreeMap<GroupKey, Validator>> {
         let query = "SELECT id, group_key, floor_source, floor_target, floor_slot FROM validators";
         let mut statement = self.connection.prepare(query)?;

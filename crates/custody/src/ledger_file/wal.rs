@@ -57,10 +57,10 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     }
 }
 
-/// Whether `tail`, the frames after the last complete commit, can be a single interrupted transaction.
+/// Whether `tail` could be one transaction that a crash interrupted: its page numbers ascend, and no frame but the last is a commit frame.
+/// `tail` starts after the last undamaged commit.
 ///
-/// Within one transaction, the page numbers ascend, and only the last frame is a commit frame. `damaged` is the index of the first damaged
-/// frame. Frames with other salts are left over from an earlier log, and are skipped.
+/// `damaged` is the index of the first damaged frame. Frames with other salts are left over from an earlier log, and are skipped.
 fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     let mut last_page = 0;
     let mut has_seen_commit = false;

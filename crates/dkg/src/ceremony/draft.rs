@@ -153,7 +153,7 @@ impl LockDraft {
         self.lock.as_ref()
     }
 
-    /// Returns the lock so that signatures can be added. Panics if the lock has not been built ("written") in memory yet.
+    /// Returns the lock so that signatures can be added. Panics if the lock has not been built yet.
     pub(super) fn lock_mut(&mut self) -> &mut Lock {
         self.lock.as_mut().expect("the lock is written before it is signed")
     }

@@ -69,7 +69,7 @@ impl Plan {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         match position {
             Some(index) => index as u64,
-            // This ceremony skips the stage. Fall back to its position in a ceremony for a new cluster.
+            // This ceremony skips the stage, so use the position that the stage has when a new cluster is created.
             None => position_in_new_cluster_ceremony,
         }
     }

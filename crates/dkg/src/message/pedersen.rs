@@ -26,8 +26,8 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The shares about which members complained.
     Justifications(Justifications),
-    /// The public key of a member's new share. The message names no validator, so the receiver compares the key with the keys that it
-    /// expects. An operator that is leaving sends `None` once per validator, and the receiver only counts those messages.
+    /// The public key of a member's new share. The message names no validator, so the receiver finds the validator by looking the key up
+    /// among the expected keys. An operator that is leaving sends `None` once per validator, and the receiver only counts those messages.
     ShareKey(Option<[u8; 48]>),
 }
 

@@ -188,8 +188,8 @@ impl Instance {
         self.send(plan, PedersenMessage::Responses(message), out);
     }
 
-    /// Reveals the shares of the members that have complained about us. Fewer than a threshold of members have complained, so our secret
-    /// stays hidden.
+    /// Reveals the shares of the members that have complained about us. `accusers` must be fewer than the threshold, or the revealed shares
+    /// would expose our secret.
     fn send_justifications(
         &mut self,
         plan: &Plan,
@@ -249,7 +249,7 @@ impl Instance {
     /// Computes the validator's public keys and our secret share from the dealers' commitments and shares. Call this only once every dealer
     /// has given this node a valid share.
     fn compute_keys(&self, plan: &Plan) -> Result<Keys, bls::Error> {
-        // The caller has checked that no dispute is open ("settled"), so every deal has a valid share for this node.
+        // All complaints are resolved, so every deal has a valid share for this node.
         let own_share = |deal: &Recorded<ReceivedDeal>| {
             deal.content.share.clone().expect("settled: all shares are right")
         };

@@ -164,8 +164,8 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        // Check now that enough old share holders take part, before `outcome` is moved. Defer the `?`, so that errors in our own shares
-        // take priority.
+        // Check the dealers here, because `outcome` is moved below. Return the error later, so that a fault in our own shares is reported
+        // first.
         let dealer_check_result = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
@@ -221,7 +221,7 @@ impl Outcome {
     ) -> Result<Outcome, ChangeError> {
         let mut new_definition = before.clone();
         let count = before.operators.len();
-        let mut joining = Vec::new();
+        let mut new_positions = Vec::new();
         match change {
             Change::Reshare => {}
             Change::AddValidators(addresses) => add_validators(&mut new_definition, addresses)?,
@@ -232,7 +232,8 @@ impl Outcome {
                 if count + enrs.len() > usize::from(u8::MAX) {
                     return Err(Error::NodeCount(count + enrs.len()).into());
                 }
-                joining = (count..count + enrs.len()).map(|position| PeerIndex(position as u8)).collect();
+                new_positions =
+                    (count..count + enrs.len()).map(|position| PeerIndex(position as u8)).collect();
                 new_definition.operators.extend(enrs.iter().map(operator_entry));
                 new_definition.threshold =
                     threshold_after_adding(new_definition.operators.len(), threshold, compatibility)?.into();
@@ -243,7 +244,7 @@ impl Outcome {
                 };
                 *operator = operator_entry(enr);
                 // The new operator takes the position of the operator that leaves.
-                joining = vec![*leaving];
+                new_positions = vec![*leaving];
             }
             Change::RemoveOperators { leaving, helping, threshold: requested } => {
                 return Outcome::of_removal(before, (leaving, helping), *requested);
@@ -255,7 +256,7 @@ impl Outcome {
         let new_definition = finalize_definition(new_definition)?;
         let nodes = nodes_by_index(&new_definition)?;
         let members = nodes.keys().copied().collect();
-        Ok(Outcome { new_definition, nodes, joining, members })
+        Ok(Outcome { new_definition, nodes, joining: new_positions, members })
     }
 
     /// Returns the new definition and the roles in a ceremony that removes the `leaving` operators. `helping` lists those of the leaving

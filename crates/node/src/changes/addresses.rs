@@ -42,7 +42,7 @@ pub(crate) fn have_operators_changed(config: &Config) -> bool {
 /// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses. But such an entry names its
 /// operator by position, so it is ignored once a change has given that position to another operator.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
-    AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_flag(&config.p2p_peers, operators)
+    AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
 
 /// Writes the file of peer addresses for the next lock. No file is needed if the operators stay the same.
@@ -65,8 +65,7 @@ pub(super) fn prepare(
     directory::replace_file(&next_path(config), &json, 0o644)
 }
 
-/// Returns the JSON of the file of addresses for the next lock, whose operators are `next_operators`. Returns `None` if these are the
-/// operators of the present `lock`.
+/// Returns the next lock's address file as JSON, or `None` if the operators do not change.
 ///
 /// `fresh_addresses` take precedence over the addresses in the present file.
 pub(super) fn next_file(
@@ -93,7 +92,7 @@ pub(crate) fn by_node(config: &Config, lock: &Lock, is_next_lock: bool) -> ByNod
     let path = if has_own_file { next_path(config) } else { config.data.path(names::PEER_ADDRESSES) };
     let file = AddressFile::read(&path);
     let mut addresses = ByNode::new();
-    for entry in file.merge_with_flag(&config.p2p_peers, &operators) {
+    for entry in file.merge_with_cli(&config.p2p_peers, &operators) {
         if let Some(operator) = operators.get(usize::from(entry.peer)) {
             addresses.entry(node_key(operator)).or_default().push(entry.address);
         }
@@ -117,9 +116,12 @@ impl AddressFile {
     ///
     /// Uses the flag's entries, except the outdated ones. If that leaves an operator without an address, uses the valid addresses that
     /// `self` stores for that operator.
-    fn merge_with_flag(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
-        let mut addresses: Vec<_> =
-            cli_peers.iter().filter(|entry| !self.outdated.contains(&flag_entry(entry))).cloned().collect();
+    fn merge_with_cli(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
+        let mut addresses: Vec<_> = cli_peers
+            .iter()
+            .filter(|entry| !self.outdated.contains(&cli_entry_text(entry)))
+            .cloned()
+            .collect();
         let peers_in_flag: BTreeSet<u8> = addresses.iter().map(|entry| entry.peer).collect();
         for (peer, operator) in (0..=u8::MAX).zip(operators) {
             if peers_in_flag.contains(&peer) {
@@ -151,13 +153,13 @@ impl AddressFile {
     ) -> AddressFile {
         let node_at = |operators: &[Operator], peer: u8| operators.get(usize::from(peer)).map(node_key);
         let has_moved = |entry: &PeerAddress| node_at(before, entry.peer) != node_at(after, entry.peer);
-        // The file stores each outdated entry in the text form of `flag_entry`.
         let mut outdated = self.outdated.clone();
-        outdated.extend(cli_peers.iter().filter(|entry| has_moved(entry)).map(flag_entry));
+        outdated.extend(cli_peers.iter().filter(|entry| has_moved(entry)).map(cli_entry_text));
         let mut addresses = ByNode::new();
-        for known in self.merge_with_flag(cli_peers, before) {
-            let is_valid_flag_entry = cli_peers.contains(&known) && !outdated.contains(&flag_entry(&known));
-            if is_valid_flag_entry {
+        for known in self.merge_with_cli(cli_peers, before) {
+            let is_still_supplied_by_cli =
+                cli_peers.contains(&known) && !outdated.contains(&cli_entry_text(&known));
+            if is_still_supplied_by_cli {
                 continue;
             }
             let Some(node) = node_at(before, known.peer) else { continue };
@@ -175,7 +177,7 @@ fn node_key(operator: &Operator) -> String {
 }
 
 /// Formats a peer's address as an entry of `--p2p-peers`.
-fn flag_entry(known: &PeerAddress) -> String {
+fn cli_entry_text(known: &PeerAddress) -> String {
     format!("{}={}", known.peer, known.address)
 }
 
@@ -188,7 +190,7 @@ mod tests {
     }
 
     fn given(items: &[&str]) -> Vec<PeerAddress> {
-        items.iter().map(|flag_entry| flag_entry.parse().expect("an address")).collect()
+        items.iter().map(|text| text.parse().expect("an address")).collect()
     }
 
     #[test]
@@ -196,10 +198,10 @@ mod tests {
         let (four, flag) = (operators(), given(&["1=b:1", "2=c:1", "3=d:1"]));
         let three = [&four[..1], &four[2..]].concat();
         let kept = AddressFile::default().after_change(&flag, &four, &three);
-        assert_eq!(kept.merge_with_flag(&flag, &three), given(&["1=c:1", "2=d:1"]));
-        assert_eq!(kept.merge_with_flag(&given(&["2=new:1", "3=d:1"]), &three), given(&["2=new:1", "1=c:1"]));
+        assert_eq!(kept.merge_with_cli(&flag, &three), given(&["1=c:1", "2=d:1"]));
+        assert_eq!(kept.merge_with_cli(&given(&["2=new:1", "3=d:1"]), &three), given(&["2=new:1", "1=c:1"]));
         let two = [&four[..1], &four[3..]].concat();
-        assert_eq!(kept.after_change(&flag, &three, &two).merge_with_flag(&flag, &two), given(&["1=d:1"]));
+        assert_eq!(kept.after_change(&flag, &three, &two).merge_with_cli(&flag, &two), given(&["1=d:1"]));
     }
 
     #[test]

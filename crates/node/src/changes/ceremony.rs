@@ -136,8 +136,7 @@ impl Ceremony {
         if self.running.is_some() {
             return self.poll_task(was_lock_copied_by_hand);
         }
-        // This node may have lost the ceremony's suggestion. Unless the ceremony is already over, wait until a peer sends the suggestion
-        // again.
+        // `entry` is `None` if this node has lost the suggestion. Wait for a peer to resend it, unless the ceremony is over.
         let Some(entry) = entry else {
             return if self.is_over_without_lock() { Some(Ended::Failed) } else { None };
         };
@@ -174,7 +173,8 @@ impl Ceremony {
     /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
     /// ceremony goes on, and also once the node has the new lock.
     ///
-    /// The task reads a hand-copied lock only at its start, so the task is restarted when that file appears.
+    /// The operator can copy the new lock in by hand. The task looks for that file only when it starts, so it is restarted when the file
+    /// appears.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -235,9 +235,6 @@ impl Ceremony {
 }
 
 /// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
-///
-/// If nobody has the lock, every operator must stop their node and run `phalanx slashing resume --no-new-shares`. The nodes may restart
-/// only after everyone has run it.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -281,7 +278,7 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Shortly before the old key shares expire, asks the ceremony to give up by cancelling `call_off`.
+/// Shortly before the old key shares expire, cancels `call_off`, which tells the ceremony to give up.
 ///
 /// If this node has signed the new lock, the ceremony continues, because a peer might already have the complete lock. In that case, logs an
 /// error once per epoch until the operator acts.
@@ -344,8 +341,7 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();
     paths.require_replaceable()?;
-    // A newcomer runs no doppelganger check, and signs at once. The other nodes would conclude from its signatures that the cluster has
-    // passed the check, and would end their own checks early.
+    // Add no operators during a doppelganger check: a newcomer signs at once, which would make the other nodes end their checks early.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
     // `NodeState::wait` marks an unfinished doppelganger check.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
@@ -369,7 +365,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // Do not check readiness when resuming: a failed check would leave a ceremony that can neither finish nor be called off.
+    // Skip the readiness check when resuming. It may be too late to call the ceremony off, so a failed check would leave it stuck.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
@@ -391,7 +387,8 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // If the keystores' passphrase was removed during the ceremony, the journal still needs that passphrase.
+    // The journal stays encrypted with the old passphrase even if the keystores no longer use one. In that case, take it from the
+    // configuration.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed = custody::KeyCeremony::needs_passphrase(

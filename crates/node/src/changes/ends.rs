@@ -21,8 +21,8 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // `read` also loads the abandoned changes from release 0.3.0's separate files. Write them to the ends file, so that backups include
-        // them.
+        // Release 0.3.0 kept abandoned changes in separate files, which `read` loads too. Copy these changes into the ends file, which
+        // backups include.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -51,14 +51,13 @@ impl KnownEnds {
     /// Saves the evidence of finished changes from the `board`, which is the list of suggested changes. The board is deleted when the node
     /// restarts with the next lock, but the evidence must stay.
     pub(super) fn add_reports_from(&self, board: &Board) {
-        // The evidence consists of removal suggestions and the operators' reports of finished changes. Every removal makes new shares, so
-        // pass all suggestions that do; `add_evidence` keeps only the removals.
+        // Pass every suggestion that makes new shares; `add_evidence` picks out those that remove operators.
         let possible_removals = board.suggestions_with_new_shares().cloned().collect();
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // A lagging peer can verify only reports about its own, older lock. So `proofs.report` signs this node's report again for each
-        // older lock with the same key shares.
+        // A lagging peer can verify only reports about its own, older lock. So sign this node's report again for each older lock with the
+        // same key shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
@@ -73,8 +72,7 @@ impl KnownEnds {
         self.ends.send_if_modified(|proofs| {
             let has_changed = modify(proofs);
             if has_changed || self.needs_write.load(Ordering::SeqCst) {
-                // If nothing has changed, this write is the retry of a failed write. `write_to_disk` logs a failure only at the first
-                // attempt.
+                // A change triggers the first write; any other write is a retry. Only the first failure is logged.
                 let is_first_attempt = has_changed;
                 self.write_to_disk(proofs, is_first_attempt);
             }

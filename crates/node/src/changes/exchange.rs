@@ -23,7 +23,7 @@ const SUBPROTOCOL: &str = "changes/1";
 /// The pause between two questions to a peer while neither node has new statements. These questions only make up for lost messages.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
 
-/// How long to wait before asking again a peer that did not answer. It might be starting up or running an older release.
+/// The pause before retrying a peer that did not answer. The peer might be starting up or running an older release.
 const UNANSWERED_PAUSE: Duration = Duration::from_secs(15);
 
 /// The shortest pause between two questions to a peer. It limits how many signatures and answers a peer can make this node process.
@@ -143,8 +143,8 @@ impl Exchange {
 
     /// Asks each connected peer for the statements that this node lacks, with a pause between two questions to the same peer.
     ///
-    /// A question lists this node's statements, so the peer can ask for those it lacks. When the question changes, the pauses are
-    /// shortened, so that a new statement spreads quickly.
+    /// A question lists the statements that this node has. The peer answers with the missing ones, and learns which ones it lacks itself.
+    /// When that list changes, the next question goes out sooner.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

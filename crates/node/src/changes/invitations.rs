@@ -1,4 +1,4 @@
-//! Lets an invited operator, who is about to join the cluster, connect to this node's own port to use the invitation.
+//! Accepts connections from invited operators that have not joined the cluster yet.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -59,9 +59,10 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
+        // The shares expire if the ledger has a last signing epoch, or if this step has found one.
         let last_signing_epoch = snapshot.disk.promised;
         let do_shares_expire = last_signing_epoch.is_some() || findings.shares.last_epoch().is_some();
+        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
         context.host.set_promised(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));

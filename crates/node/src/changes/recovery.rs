@@ -1,9 +1,9 @@
-//! The recovery protocol (docs/protocol/recovery.md). The nodes of the cluster, and those of operators that have left it, exchange two
-//! things: proofs that a lock was replaced, and *parcels*, which are encrypted copies of a node's key shares.
+//! The recovery protocol (docs/protocol/recovery.md). Current and former nodes of the cluster exchange two things: proofs that a lock was
+//! replaced, and *parcels*, which are encrypted copies of a node's key shares.
 //!
-//! Connected peers use a subprotocol that works even if their key shares differ. The node also *visits* disconnected peers and removed
-//! operators: it connects briefly under a separate identity, because they might reject its node key. Each exchange informs both sides,
-//! because sometimes only one side can dial the other.
+//! Connected peers use a subprotocol that works even if their key shares differ. Disconnected peers and removed nodes might reject this
+//! node's key, so it *visits* them: it connects briefly under a separate identity. Each exchange informs both sides, because sometimes only
+//! one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -53,7 +53,8 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. `with_meetings` includes peers whose key shares differ from ours: either they or we need recovery.
+    // Reuse the node's connections. `with_meetings` also reaches peers that have other key shares, because one side of such a connection
+    // needs recovery.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -92,11 +93,10 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a *visitor key*, which is
-    /// derived from its node key. So it can connect even if its node key is no longer accepted.
+    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor uses a key derived from its node key, and so
+    /// can connect after its node key is no longer accepted.
     ///
-    /// Returns `(peers, node_keys)`. `peers`: the cluster's nodes, then the visitors under their visitor keys. `node_keys`: the real node
-    /// key for each peer index.
+    /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -149,7 +149,7 @@ impl RecoveryProtocol {
             }
             // The peer delivers proofs that locks were replaced.
             Request::Ends(evidence) => {
-                self.store_proofs(from, &evidence);
+                self.store_evidence(from, &evidence);
                 Some(Vec::new())
             }
             // The peer asks this node to store a parcel, which is an encrypted backup of the peer's key shares.
@@ -159,8 +159,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges proofs and parcels with the peer `asked` at each new connection, whenever this node has something new, and otherwise at
-    /// growing intervals.
+    /// Exchanges proofs and parcels with one peer. An exchange runs on connecting, when this node has news, and otherwise at growing
+    /// intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
@@ -169,7 +169,7 @@ impl RecoveryProtocol {
             // This waits until the peer is connected.
             let connection = asked.host.session(asked.peer, None).await;
             self.exchange_news(asked).await;
-            // Always wait for `FIRST_PAUSE`. A new connection, proof or parcel cuts only the rest of the pause short.
+            // Sleep at least `FIRST_PAUSE`. After that, a new connection, proof or parcel ends the pause early.
             sleep(FIRST_PAUSE).await;
             let rest_of_pause = pause - FIRST_PAUSE;
             let reconnected = asked.host.session(asked.peer, Some(connection));
@@ -199,7 +199,7 @@ impl RecoveryProtocol {
         let request_for_proofs = Request::News(locks_without_proof);
         let json = peer.ask(&request_for_proofs).await?;
         let response: News = serde_json::from_slice(&json).ok()?;
-        block_in_place(|| self.store_proofs(node, &response.evidence));
+        block_in_place(|| self.store_evidence(node, &response.evidence));
         let wanted_by_peer = &response.unsettled;
         let requested_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_peer);
         if let Some(proofs) = requested_proofs {
@@ -210,9 +210,8 @@ impl RecoveryProtocol {
         Some(response)
     }
 
-    /// Stores another node's `evidence` that locks were replaced. The evidence consists of the operators' signed reports. If it is forged,
-    /// warns once per sender.
-    fn store_proofs(&self, from: &NodePublicKey, evidence: &Evidence) {
+    /// Stores the operators' signed reports that locks were replaced. Warns once per sender of forged reports.
+    fn store_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;
         }

@@ -37,8 +37,8 @@ impl Report {
         }
     }
 
-    /// Puts the board's suggestions into the status, and logs those whose state has changed. `progress` describes what the node is doing
-    /// for a change of its lock.
+    /// Puts the board's suggestions into the status, and logs those whose state has changed. `progress` is the node's current step in a
+    /// lock change.
     pub(super) fn show(&mut self, board: &Board, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();

@@ -21,15 +21,15 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 
 /// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// If the next lock fails verification, keeps the present lock, or returns the error if the switch has already begun.
+/// An invalid next lock is an error only if the switch has already begun. Otherwise the present lock stays.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
-        // The next lock is unusable, so run on the present one, whose key shares can sign exits even after they expire. The running node
-        // checks the next lock again and reports the error.
+        // The next lock is unusable, so run on the present lock. Even expired key shares can still sign exits. The running node checks the
+        // next lock again and reports the error.
         Err(_) => Ok(()),
     }
 }
@@ -102,8 +102,9 @@ impl FirstStart {
     /// work before it starts.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
-        let left_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
-        left_ns / spec.slot_duration_ns() > spec.slots_per_epoch as i64
+        let remaining_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
+        let slots_left = remaining_ns / spec.slot_duration_ns();
+        slots_left > spec.slots_per_epoch as i64
     }
 
     /// Returns the Unix time of the first slot in which the new key shares may sign.
@@ -148,7 +149,8 @@ impl FirstStart {
         self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // The clock was set back after `wait` returned. Return `None`, so that the node runs the rollback check.
+            // We have already waited, so this happens only if the clock was set back. To be safe, return `None`, which makes the node run
+            // the rollback check.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

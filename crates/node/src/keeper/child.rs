@@ -66,8 +66,8 @@ pub(crate) async fn run(
     keeper: Link,
     stop: &CancellationToken,
 ) -> io::Result<String> {
-    // The child sends its requests over the first socket. Over the second, it asks our *broker* thread to open files. The child inherits
-    // these sockets as its standard input and output, and the log's pipe as its standard error.
+    // The child gets three descriptors: stdin is a socket for its requests, stdout is a socket to the *broker* thread that opens files for
+    // it, and stderr is the log's pipe.
     let (requests, their_requests) = UnixStream::pair()?;
     let (broker, their_broker) = confinement::broker_pair()?;
     let (log, their_log) = io::pipe()?;

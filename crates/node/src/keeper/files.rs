@@ -127,8 +127,7 @@ impl Files {
         if self.writable_directories.iter().any(|directory| directory == parent) {
             return Some(Right::Write);
         }
-        // A file is replaced by renaming a temporary file, its *draft*. The node may write the draft of any file that it may write.
-        // If `name` is the name of a draft, `drafted` returns the name of the file that the draft will replace.
+        // A draft (the temporary file that replaces a file) is writable if its target is.
         let target_of_draft = store::directory::drafted(name).map(|target_name| parent.join(target_name));
         let is_draft_of_writable =
             target_of_draft.is_some_and(|file| self.rights_by_path.get(&file) == Some(&Right::Write));
@@ -140,8 +139,8 @@ impl Files {
             return Some(Right::Directory);
         }
         if grandparent == Some(&self.changes) {
-            // A consent file proves the operator's approval, so the confined node must not write one. The node may delete one, which cannot
-            // forge an approval. It does so when a suggestion is closed.
+            // The confined node must not write a consent file, which proves the operator's approval. Deleting one is harmless, and needed
+            // when a suggestion closes.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
         // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.

@@ -43,8 +43,8 @@ impl Keystores {
     /// # Errors
     /// - The directory cannot be read, or has no keystore of this node.
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    /// - All keystores use the shared passphrase, and it is missing or fails a trial on one keystore. For backward compatibility, the
-    ///   passphrase is not tested if the directory has `keystore-*` files.
+    /// - The shared passphrase is missing or wrong. This is checked only if no keystore has its own password and no top-level keystore is
+    ///   named `keystore-*`.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -72,8 +72,8 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
-        // If all keystores need the passphrase, fail early when it is wrong. For compatibility, skip this test if there are top-level
-        // `keystore-*` files: earlier releases ran even if they could not decrypt those.
+        // If all keystores need the passphrase, fail early when it is wrong. Exception: with top-level `keystore-*` files, start anyway, as
+        // earlier releases did.
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
@@ -95,8 +95,8 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. Returns the errors of the keystores that failed, if that leaves a
-    /// validator without its key share. A missing keystore only logs a warning.
+    /// Decrypts all keystores, to test whether the node could start. If every validator gets its key share, returns nothing. Otherwise
+    /// returns the read and decryption errors. A validator with no keystore causes only a warning.
     ///
     /// Uses one thread, because decryption needs much memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {

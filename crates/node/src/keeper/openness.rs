@@ -36,8 +36,8 @@ pub enum UnconfinedReason {
     /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from the operator's approval until the node
     /// runs with the new cluster lock.
     Ceremony,
-    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. Those shares would pass through
-    /// the node, and a confined node must never see key shares.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. It runs unconfined, because a
+    /// confined node must never see key shares.
     Recovery,
 }
 
@@ -74,7 +74,7 @@ impl UnconfinedReason {
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // This start runs unconfined anyway, for a temporary reason. So do not fail yet if the system cannot confine the node.
+        // If a temporary reason makes this start unconfined anyway, the system's obstacle is not an error yet.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -100,7 +100,7 @@ impl UnconfinedReason {
 
     /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony.
     ///
-    /// A ceremony becomes a reason when it is approved. It remains one as long as its output is in the directory `names::NEXT`.
+    /// A ceremony counts from its approval until its output leaves `names::NEXT`.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(UnconfinedReason::Recovery);
@@ -117,7 +117,7 @@ impl UnconfinedReason {
     }
 }
 
-/// Returns the error that `--require-confinement` conflicts with another setting.
+/// Returns the error for a setting that conflicts with `--require-confinement`.
 fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
     Error::Setting {
         flag: "--require-confinement",
@@ -142,7 +142,8 @@ impl fmt::Display for UnconfinedReason {
     }
 }
 
-/// Whether the keeper and the node cannot both read `path`: it is not a regular file, or it names a different file in each process.
+/// Whether `path` is not a regular file, or names a different file in each process. The keeper and the node might read different data from
+/// such a path.
 fn is_special_file(path: &Path) -> bool {
     let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())

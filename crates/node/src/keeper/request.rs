@@ -14,8 +14,8 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request set or withdraw the old key
-/// shares' last epoch that a ceremony has stored in the ledger.
+/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request set or withdraw a ceremony's
+/// expiry of the old key shares: only the ceremony writes that to the ledger.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
@@ -57,8 +57,8 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The cluster lock and the identity key, passed in a request so that the keeper need not read them again. Always `None` if the node is
-/// confined, because the secret key is never serialized.
+/// The cluster lock and the identity key, passed in a request so that the keeper need not read them again. `None` for a confined node: its
+/// requests cross a socket, and the secret key is never serialized.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 

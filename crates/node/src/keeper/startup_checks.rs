@@ -28,8 +28,8 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that these new shares have
-    /// certainly never signed.
+    /// `has_new_shares`: this is the first start with new key shares. `are_shares_unused`: in addition, no other process can have signed
+    /// with them.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,
@@ -78,8 +78,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
                     "--doppelganger-epochs 0: this restored node does not make sure that its key shares have not expired"
                 );
             }
-            // A failure is harmless. At worst, the leftover marker triggers a doppelganger check once the operator turns the check on
-            // again.
+            // A failure is harmless: the marker has no effect while doppelganger checks are off, and later causes one extra check.
             let _ = ledger_setup::remove_doppelganger_marker(data);
             false
         }

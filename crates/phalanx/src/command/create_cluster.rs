@@ -175,7 +175,8 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
         return Ok(directory::empty_history());
     }
     let mut history = histories::read(files)?;
-    // A history file can be a validator client's response to deleting its keys. If a deletion failed, that client might still be signing.
+    // A history file can be the keymanager API's DELETE response. If it lists a failed deletion, that validator client might still be
+    // signing.
     if let Some(failure) = histories::failed_deletions(files).first() {
         bail!(
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"

@@ -53,8 +53,8 @@ fn protect(
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
-            // The node may still have the keystores of former cluster locks. Convert those first, and the current keystores last. After an
-            // interruption, the current keystores then still have the old passphrase, so the same command can be repeated.
+            // Convert the keystores of former locks first. If the command is interrupted, the current keystores still have the old
+            // passphrase, so it can be run again.
             if settings.is_own_keystores(from) {
                 convert_former_keystores(place, old.as_ref(), new.as_ref())?;
             }
@@ -74,9 +74,7 @@ fn convert_separately_hint(directory: &Path) -> String {
     )
 }
 
-/// Re-encrypts the keystores of the node's former cluster locks. Call this before the current keystores are converted.
-///
-/// If this fails, the current keystores are still unchanged. The operator must convert the failed keystores separately, and then retry.
+/// Re-encrypts the keystores of the node's former cluster locks. Call this first, so that a failure leaves the current keystores unchanged.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -95,8 +93,6 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     let to = place.output_dir.as_deref().unwrap_or(from).display();
     let mut text = match new {
         None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
-        // The text never shows the passphrase. It only says where the passphrase came from, and how to give it to the node and to other
-        // commands.
         Some(new) => format!(
             "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
              shares are lost.\nFrom its next start on, the node needs it: from --validator-keys-password-file, from the systemd \
@@ -117,7 +113,7 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
 /// Chooses the new passphrase. The first rule that applies decides:
 ///
 /// - If `file` is given, read the passphrase from it.
-/// - Reuse the `current` passphrase if some keystores still have password files, or if there is no terminal to ask on.
+/// - Reuse `current` if some keystores still have password files, so that they join the others, or if there is no terminal.
 /// - Ask the operator.
 fn new_passphrase(
     file: Option<&Path>,
@@ -128,8 +124,7 @@ fn new_passphrase(
         return passphrase::accept_new(Passphrase::read(path)?);
     }
     if let Some(current) = current {
-        // Keystores with a password file still have to be converted. If the others already have a passphrase, reuse it, so that all share
-        // one.
+        // If some keystores already use a passphrase, convert the rest to that same passphrase.
         let (with_password_file, _) = found.own_passwords();
         if with_password_file > 0 || !passphrase::can_ask() {
             return passphrase::accept_new(current.clone());

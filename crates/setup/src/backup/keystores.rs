@@ -18,8 +18,7 @@ pub(super) struct Keystores {
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
-    /// Whether the passphrase is missing or wrong. The keystores that need it are then *locked*: they are backed up without a test that
-    /// they decrypt.
+    /// Whether the passphrase is missing or wrong, so that the keystores that need it are backed up without checking that they decrypt.
     pub(super) are_locked: bool,
     /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,
@@ -34,9 +33,9 @@ impl Keystores {
     ) -> Result<Keystores, Error> {
         let mut result = Keystores { missing: shares.len(), ..Keystores::default() };
         let Some(directory) = directory.filter(|directory| directory.exists()) else { return Ok(result) };
-        let (mut found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        // Ignore other keys: a validator client's directory may also hold shares of other clusters, or whole keys. A keystore that declares
-        // no public key is kept, and is checked below after decryption.
+        let (mut found, unreadable_files) = KeystoreDirectory::read(directory, passphrase)?;
+        // Skip keystores that declare another key, such as a share of another cluster. One that declares no key must decrypt to a wanted
+        // share.
         found.retain(|key| shares.contains(key));
         // If the passphrase is missing or wrong, the keystores that need it cannot be tested. They are backed up as they are.
         result.are_locked = !found.accepts_passphrase();
@@ -49,7 +48,6 @@ impl Keystores {
         let mut added_count = 0;
         for ((path, declared_key), loaded) in found.declared().zip(found.with_passwords()) {
             let (keystore, password) = loaded?;
-            let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
             // The public key is known from decryption, or else from the keystore's unencrypted `pubkey` field.
             let decrypted_key = decrypted_keys.get(path);
             if let Some(key) = decrypted_key.copied().or(declared_key) {
@@ -58,24 +56,8 @@ impl Keystores {
                     continue;
                 }
             }
-            // `decrypted_key` is `None` if the keystore did not decrypt.
-            match decrypted_key {
-                Some(key) if shares.contains(key) => {}
-                Some(_) => return unfit("holds no key share of this node. Move it out of the directory"),
-                None if password.is_some() => {
-                    return unfit(
-                        "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
-                         replaced it",
-                    );
-                }
-                // The passphrase is missing or wrong, so this keystore is backed up untested.
-                None if result.are_locked => {}
-                None => {
-                    return unfit(
-                        "does not open with the passphrase of the others. Put an undamaged copy there",
-                    );
-                }
-            }
+            let has_password_file = password.is_some();
+            check_decrypts(path, decrypted_key, shares, has_password_file, result.are_locked)?;
             // The files are numbered from 0, in the order in which they are added.
             let mut add = |ending, bytes: Vec<u8>| {
                 result.files.push((format!("keystore-{added_count}.{ending}"), bytes.into()))
@@ -89,10 +71,32 @@ impl Keystores {
         result.missing = shares.len().saturating_sub(added_count);
         // An unreadable file is an error only if it may be the keystore of a missing share.
         if result.missing > 0
-            && let Some(error) = broken.into_iter().next()
+            && let Some(error) = unreadable_files.into_iter().next()
         {
             return Err(error.into());
         }
         Ok(result)
+    }
+}
+
+/// Checks that the keystore at `path` has decrypted to one of the wanted `shares`. `decrypted_key` is `None` if it did not decrypt.
+fn check_decrypts(
+    path: &Path,
+    decrypted_key: Option<&PublicKeyBytes>,
+    shares: &BTreeSet<PublicKeyBytes>,
+    has_password_file: bool,
+    lacks_passphrase: bool,
+) -> Result<(), Error> {
+    let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
+    match decrypted_key {
+        Some(key) if shares.contains(key) => Ok(()),
+        Some(_) => unfit("holds no key share of this node. Move it out of the directory"),
+        None if has_password_file => unfit(
+            "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
+             replaced it",
+        ),
+        // The passphrase is missing or wrong, so this keystore is backed up untested.
+        None if lacks_passphrase => Ok(()),
+        None => unfit("does not open with the passphrase of the others. Put an undamaged copy there"),
     }
 }

@@ -86,7 +86,7 @@ impl Recovering<'_> {
     pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
         let Label { generation, node, .. } = parcel.label();
         if node != self.node {
-            // Parcel files are named after their operator's number. The message asks for the file with this operator's current number.
+            // The error tells the operator which file to fetch: parcel files are named by operator number.
             return Err(Error::Parcel(
                 "it is that of another operator. Take the file with your number in the present cluster",
             ));
@@ -134,8 +134,8 @@ impl Recovering<'_> {
 
     /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
     ///
-    /// If the parcel replaces the key shares and names the old shares' last epoch, the result allows signing only after that epoch. In any
-    /// other case, the result lists only the validators that `new_lock` adds.
+    /// With new key shares and a known last epoch of the old ones, the history blocks signing up to that epoch. Otherwise it is an empty
+    /// history for each added validator.
     ///
     /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
     /// signs anything.
@@ -188,7 +188,7 @@ impl Backup {
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
         // Open the parcel only to check it. The restored node decrypts it again.
         recovering.open(parcel, new_lock)?;
-        // "Brought" files are those that the operator has supplied by hand.
+        // Store the parcel as if the operator had supplied it by hand.
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())

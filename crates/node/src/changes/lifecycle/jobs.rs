@@ -17,8 +17,7 @@ use crate::keeper::request::Request;
 /// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
 const SEAL_PAUSE: Duration = Duration::from_secs(300);
 
-/// How long a job waits before it runs again, if the job writes to the disk. Meanwhile the node rereads its data directory, and sees the
-/// job's result.
+/// The pause before a disk-writing job is repeated. It gives the node time to reread its directory and see that the job is done.
 const WRITE_PAUSE: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;

@@ -19,8 +19,7 @@ use crate::keeper::request::Request;
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // Warn only if the peers have proven that the shares expire after `last`. A restored node reads `last` from the newer lock that it
-    // fetched, which is expected.
+    // Warn only if `last` comes from the peers' proof. A restored node gets `last` from the lock that it fetched, and needs no warning.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(

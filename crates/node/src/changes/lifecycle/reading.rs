@@ -34,7 +34,7 @@ impl Reading {
         let handover = recovery.context.ledger.promised_handover().await;
         let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::of_directory(&recovery)).await
         else {
-            // The blocking task fails only when the process is ending, so there is nothing to return.
+            // The task fails only during shutdown, so wait here until the process exits.
             return std::future::pending().await;
         };
         match handover {
@@ -78,15 +78,7 @@ impl Reading {
         };
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
-        // Ceremonies and recoveries need the key shares, which the sandbox hides. The node restarts to leave the sandbox, and again to
-        // re-enter it.
-        let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
-        let needs_restart = match &protocol.context.unconfined_reason {
-            // The node is outside its sandbox. If it left for a ceremony or a recovery (a temporary reason), it restarts once that is over.
-            Some(reason) => reason.is_temporary() && !needs_key_shares(),
-            // `None` means that the node is sandboxed and cannot read the key shares.
-            None => needs_key_shares(),
-        };
+        let needs_restart = needs_restart(protocol);
         Reading {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
             recovery: protocol.catch_up.text(),
@@ -106,12 +98,24 @@ impl Reading {
                 has_secret: data.path(names::RECOVERY_SECRET).exists(),
                 needs_restart,
                 parcels,
-                has_parcel_at_peer: protocol.parcels.is_at_a_peer(),
+                has_parcel_at_peer: protocol.parcels.peer_has_our_parcel(),
                 uncarried_exits,
                 brake: brake
                     .ok()
                     .map(|BrakeRecord { slashed, acknowledged }| StoredBrake { slashed, acknowledged }),
             },
         }
+    }
+}
+
+/// Whether the node must restart to leave or re-enter its sandbox, which hides the key shares.
+fn needs_restart(protocol: &RecoveryProtocol) -> bool {
+    let data = &protocol.context.config.data;
+    let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
+    match &protocol.context.unconfined_reason {
+        // Sandboxed: restart if a ceremony or recovery needs the key shares.
+        None => needs_key_shares(),
+        // Unsandboxed for such a task: restart once it is over.
+        Some(reason) => reason.is_temporary() && !needs_key_shares(),
     }
 }

@@ -46,7 +46,8 @@ impl Surroundings<'_> {
         Some(SharesNotice { cause, remedy, urgency })
     }
 
-    /// Returns what happens next or what the operator has to do, and how urgent that is.
+    /// Returns what happens next or what the operator has to do, and how urgent that is. The text follows a sentence that says when the key
+    /// shares expire or why they do not sign.
     fn advice(&self, state: &SharesState) -> (Urgency, String) {
         if matches!(state, SharesState::HandingOver(_))
             && let Some(failure) = self.next_lock_failure
@@ -54,7 +55,6 @@ impl Surroundings<'_> {
             return (Urgency::Alarm, format!("But {failure}."));
         }
         if matches!(state, SharesState::Removed(_)) {
-            // The caller appends this text to a sentence that says when the key shares expire.
             return (Urgency::None, "The node then puts them away, and stops for good.".to_owned());
         }
         let Some(remedy) = state.remedy(self.now) else {
@@ -107,8 +107,8 @@ impl Surroundings<'_> {
     /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // `GIVE_UP` is the command that abandons a change and keeps the old shares. The change has finished, so advise it only to operators
-        // who had already abandoned the change before then.
+        // `GIVE_UP` keeps the old shares. After a finished change, that is safe only if the operator abandoned the change before it
+        // finished.
         let if_abandoned_before = format!(
             "There is one exception. If you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}."
         );

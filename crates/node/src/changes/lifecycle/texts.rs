@@ -31,8 +31,7 @@ const KEPT: &str = "This node keeps its former key shares in former-locks. Keep 
 
 /// The message after the former key shares were deleted.
 ///
-/// The operator has to destroy the old backups, because they contain the former shares. But the latest of these backups may contain the
-/// present shares too, and may be their only backup. So the message asks for a new backup first.
+/// The message asks for a new backup before the old ones are destroyed, because an old backup may be the only copy of the present shares.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -105,13 +104,13 @@ impl Texts {
         }
     }
 
-    /// Adds a message to those that apply at this step. Returns true if the message is new, so that the caller has to log it.
+    /// Records that `text` applies in this step. Returns true if it is new and should be logged.
     fn note_and_check_if_new(&mut self, text: &str) -> bool {
         let is_first_in_step = self.current_messages.insert(text.to_owned());
         is_first_in_step && !self.previous_messages.contains(text)
     }
 
-    /// Puts the peers that run another lock into the status, and warns of each peer that was not listed there before.
+    /// Lists in the status each peer whose lock differs from ours, and warns when a peer is first listed.
     fn show_locks(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
         // The setter returns the previous set.
@@ -163,8 +162,7 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // While the nodes switch, their key shares briefly differ. That stops signing, but needs no notice until it persists and
-        // `are_shares_replaced` becomes true.
+        // Key shares differ briefly while the nodes switch. Show no notice for that until `are_shares_replaced` is set.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -297,7 +295,7 @@ impl Texts {
 /// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever that
 /// event or its time changes.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
-    // Nodes restart in turn to load new validators. A changed slot means a postponed restart.
+    // Two `Turn`s in a row mean that the restart to load new validators was postponed.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
         let time = utc_time(unix_time(&context.spec, postponed_to));
         tracing::info!(
@@ -352,7 +350,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
 /// Returns advice on how the new keystores reach an external validator client or remote signer. The advice is empty if the node uses
 /// neither of them.
 ///
-/// The caller appends the advice to a sentence about the node's restart, so the advice begins with that sentence's full stop.
+/// Non-empty advice starts with ". ", because the caller appends it to an unfinished sentence about the restart.
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {
@@ -410,7 +408,7 @@ fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // A peer with the same lock is listed only if its key shares expire.
+        // A peer with the same lock withholds its confirmation only if its key shares have an expiry epoch.
         PeerLock::Same => format!("{name}, {WHOSE_SHARES_EXPIRE},"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

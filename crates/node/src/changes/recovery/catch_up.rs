@@ -56,7 +56,7 @@ impl CatchUp {
         self.context.ends.watch().borrow().end().is_some()
     }
 
-    /// Whether the labelled parcel belongs to a lock that this node may switch to.
+    /// Whether the parcel with this `label` is for a newer lock than this node's.
     fn is_newer(&self, label: &Label) -> bool {
         // The peers may have proven that the present key shares sign only up to some last epoch. If so, the parcel must have new shares
         // that begin after that epoch.
@@ -137,7 +137,7 @@ impl CatchUp {
         })
     }
 
-    /// Decrypts the key shares in `parcel`, and stores them with `next` as the node's next cluster lock.
+    /// Stores `next` as the node's next cluster lock, together with the key shares decrypted from `parcel`.
     ///
     /// The node restarts with that lock as soon as the shares may sign. It then takes the same precautions as after a restore from a
     /// backup.
@@ -153,7 +153,7 @@ impl CatchUp {
         })?;
         let files = NodeFiles {
             lock: next,
-            // This count only selects the validators that get deposit files. A recovery writes none.
+            // Only used for deposit files, which a recovery does not write.
             new_validators: 0,
             network: &setup::ceremony::network_of_chain(
                 present.definition.fork_version,

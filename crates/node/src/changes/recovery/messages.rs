@@ -36,8 +36,7 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// A question in return: were these locks replaced? The author of this response lists its own locks. The receiver then sends any proofs
-    /// that it has. Release 0.4.0 leaves this list empty.
+    /// The responder's own locks. The receiver sends back any proof that one of them was replaced. Empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

@@ -42,7 +42,7 @@ pub(crate) struct Parcels {
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
     /// Whether a peer stores this node's parcel. After a restore, this is the only sign that the parcel exists, because the local copy is
     /// lost.
-    is_at_a_peer: AtomicBool,
+    peer_has_our_parcel: AtomicBool,
 }
 
 impl Parcels {
@@ -54,7 +54,7 @@ impl Parcels {
             store: Mutex::new(ParcelStore::open(&context.config.data)),
             written: Mutex::default(),
             receipts: Mutex::default(),
-            is_at_a_peer: AtomicBool::new(false),
+            peer_has_our_parcel: AtomicBool::new(false),
             context,
         }
     }
@@ -64,17 +64,16 @@ impl Parcels {
     }
 
     /// Whether a peer is known to store this node's parcel (an encrypted backup of its key shares).
-    pub(crate) fn is_at_a_peer(&self) -> bool {
-        self.is_at_a_peer.load(Ordering::Relaxed)
+    pub(crate) fn peer_has_our_parcel(&self) -> bool {
+        self.peer_has_our_parcel.load(Ordering::Relaxed)
     }
 
     fn label(&self, node: &NodePublicKey, lock: Root) -> Option<Label> {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Starts the response to a `Request::News` from `node`, by filling in the fields about *parcels* (encrypted backups of key shares).
-    ///
-    /// `parcels` gets the headers of the parcels that we store for `node`. `locks` gets the cluster locks for which we accept parcels.
+    /// Returns a `News` with the labels of the parcels (encrypted key share backups) that we store for `node`, and the locks for which we
+    /// accept parcels.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -134,14 +133,13 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores one of our *parcels* (encrypted copies of our key shares). A restored node has no parcel on its
-    /// own disk, so it has to ask its peers. Does nothing if we already know of a parcel.
+    /// Asks whether the peer stores a *parcel* (encrypted key share backup) of ours, and downloads it to check the signature. Does nothing
+    /// if we already know of a parcel.
     ///
-    /// The recovery key of a discarded backup might still decrypt an old parcel. So if the peer has a parcel, this node replaces it with a
-    /// new one. A peer could lie, so the parcel is downloaded and its signature checked.
+    /// A restored node needs to know, because it must replace old parcels, which a discarded backup could still decrypt.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
-            self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
+            self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
         if knows_of_own_parcel {
             return;
         }
@@ -149,7 +147,7 @@ impl Parcels {
         let Some(json) = asked.ask(&Request::Parcel(label.generation.lock)).await else { return };
         let Some(parcel) = Parcel::parse(&json) else { return };
         if parcel.label().node == self.me {
-            self.is_at_a_peer.store(true, Ordering::Relaxed);
+            self.peer_has_our_parcel.store(true, Ordering::Relaxed);
         }
     }
 
@@ -199,7 +197,7 @@ impl Parcels {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let next_with_hash = self.locks.next().filter(|(lock, _)| lock.lock_hash == hash);
         let parcel = if let Some((next_lock, next_facts)) = next_with_hash {
-            // While a next lock exists, the node runs outside its sandbox, and can read the new keystores itself.
+            // Read the next lock's keystores directly. That works because the node is not sandboxed while a next lock exists.
             let is_next_lock = true;
             parcel::seal(
                 &self.context.config,
@@ -271,7 +269,8 @@ impl Parcels {
     }
 }
 
-/// Returns a sentence that names the peers that have not confirmed the parcel. They may be offline, or run 0.2.0 or older.
+/// Returns a sentence that names the peers that have not confirmed the parcel. Such a peer may be offline, or run Phalanx 0.2.0 or older,
+/// which sends no confirmation.
 fn not_confirmed_by(peers: &[String]) -> String {
     format!(
         " It is not known to be at {}: a peer needs a connection, and a release after 0.2.0.",

@@ -61,10 +61,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Keeps connecting to the nodes of removed operators, until each node has the proof that the cluster has new key shares.
-    ///
-    /// A removed node may be unable to dial anyone, and then cannot ask for that proof. There is no time limit, because a removed node may
-    /// be switched on again at any time.
+    /// Runs forever, delivering the proof of the new key shares to each removed node that lacks it. Such a node might be unable to dial
+    /// out, or might be off for a long time.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
@@ -96,8 +94,8 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that already had all
-    /// proofs.
+    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that lacked no proof,
+    /// and so need no further visit.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary host needs an index for each node. That host knows no other
@@ -113,11 +111,12 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // The response lists the proofs that the removed node lacked. If we have any of them, `exchange_proofs` has just sent them.
+            // `unsettled` lists the locks for which the node wants a proof. `exchange_proofs` has sent the proofs that we have.
             let wanted_by_node = &response.unsettled;
-            let lacked_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
+            let has_just_sent_proofs =
+                self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
             // Return the node only if it already had all our proofs. If we just sent some, the next visit checks that they arrived.
-            if lacked_proofs { None } else { Some(node.public_key) }
+            if has_just_sent_proofs { None } else { Some(node.public_key) }
         };
         let informed = join_all(to_visit.iter().map(inform)).await;
         host.shutdown().await;

@@ -453,7 +453,7 @@ impl CheckedChange {
             // Any other change needs no signatures of key shares.
             (None, _) => Vec::new(),
         };
-        // A suggestion of exit files names its author's encryption key. Encrypt to it, so that not even our own node can read the result.
+        // For exit files, encrypt the signatures to the suggestion's author, so that not even our own node can read them.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
             .context("the suggestion's key for the signatures is not valid: decline it")
@@ -483,8 +483,8 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
 
 /// Asks the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
 ///
-/// A suggestion that adds an operator has a verification number. The operators and the newcomer must all see the same number, or somebody
-/// else has used the invitation. So `--number` must match `expected_number`, and `--yes` requires `--number`.
+/// A suggestion that adds an operator has a verification number. If the operators and the newcomer see different numbers, somebody else has
+/// used the invitation. So `--number` must match `expected_number`, and `--yes` requires `--number`.
 fn ask_for_confirmation(
     word: &str,
     expected_number: Option<&str>,

@@ -38,6 +38,16 @@ fn not_split_warning(keystore: &Path) -> String {
     )
 }
 
+/// Returns the warning for a keystore that is skipped because another keystore holds the same key.
+fn duplicate_key_warning(keystore: &Path) -> String {
+    format!("{} is left out: it names a key that is split from another file", keystore.display())
+}
+
+/// Returns the warning for a directory that was not searched completely, and so may hold keystores that will not be split.
+fn incomplete_search_warning(directory: &Path) -> String {
+    format!("the search for keystores that are left out ends at {}: look there yourself", directory.display())
+}
+
 /// Checks the directory of the keystores to split, and fails if they are key shares of a cluster.
 ///
 /// Returns warnings about keystores that are left out. With `is_never_signed`, also warns about files that look like slashing protection.
@@ -65,11 +75,7 @@ pub(super) fn examine_directory(
         if name.ends_with(".json") && may_hold_other_key(path, &keys) {
             warnings.push(not_split_warning(path));
         } else if name.ends_with(".json") && is_keystore(path) {
-            // This keystore is a duplicate. Its key was loaded from another file, and will be split.
-            warnings.push(format!(
-                "{} is left out: it names a key that is split from another file",
-                path.display()
-            ));
+            warnings.push(duplicate_key_warning(path));
         }
         let is_protection = name.starts_with("slash")
             || [names::SIGNING_HISTORY, "validator.db", "validator-db"].contains(&&*name);
@@ -104,7 +110,7 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
         }
         let (Some(last), Some(now)) = (last_target, current_epoch) else { continue };
         if last > now + 1 {
-            // The cluster will not attest for this validator before epoch `last`.
+            // The imported history reaches epoch `last`, so the cluster cannot attest for this validator until then.
             warnings.push(format!(
                 "the history of {key} reaches epoch {last}, which is in the future: it is epoch {now}. The cluster does not attest for it \
                  until then"
@@ -168,7 +174,7 @@ fn read_or_empty(path: &Path) -> Vec<u8> {
     if !path.is_file() {
         return Vec::new();
     }
-    // The error is discarded, so it needs no advice for the operator.
+    // The next call's error is ignored, so its advice text can be empty.
     let advice_if_missing = "";
     cluster_files::read("keystore", path, advice_if_missing, MAX_KEYSTORE_BYTES).unwrap_or_default()
 }
@@ -198,11 +204,7 @@ fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
             }
         }
         if is_skipped || found.len() == MAX_ENTRIES {
-            // This directory was not searched completely. It may hold keystores that will not be split, so the operator has to look.
-            warnings.push(format!(
-                "the search for keystores that are left out ends at {}: look there yourself",
-                directory.display()
-            ));
+            warnings.push(incomplete_search_warning(&directory));
         }
     }
     found.sort();

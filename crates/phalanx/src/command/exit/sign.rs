@@ -108,8 +108,7 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     };
     let has_selection =
         arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
-    // With no flag at all, `matches_filters` would accept every validator. `has_selection` prevents that: exiting all validators takes
-    // `--all`.
+    // Without any filter, select nothing. The operator must pass `--all` to exit every validator.
     let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
     // Exits written to files can be published later, so allow validators that are too young to exit now.
     let allow_too_young = arguments.output_dir.is_some();
@@ -188,11 +187,11 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // If this exit was dropped earlier, its file is gone. The node still has the signature in memory and will not save it again, so write
-    // the file here.
+    // After `exit drop`, the running node keeps the old signature in memory and ignores this submission as a duplicate. So write the file
+    // here.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
-        // The running node already has this signature, so it might not publish the exit until it restarts and reloads the file.
+        // The running node ignores a signature that it has seen before, so it may publish the exit only after a restart.
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );
