@@ -161,7 +161,7 @@ impl Content {
     /// Returns the lock positions of the validators that this change exits or gives new fees.
     ///
     /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the same order.
-    pub fn signers(&self) -> Vec<u32> {
+    pub fn validator_positions(&self) -> Vec<u32> {
         match self {
             Content::Fees { groups, .. } => {
                 groups.iter().flat_map(|group| &group.validators).copied().collect()
@@ -194,7 +194,7 @@ impl Content {
 
     /// Returns the exits that the nodes are to publish.
     pub fn exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
-        if self.publishes_exits() { self.signed_exits(lock) } else { Vec::new() }
+        if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
 
     /// Returns the public key for which the signatures are encrypted. Only a change that makes exit files has such a key.
@@ -209,7 +209,7 @@ impl Content {
     pub(crate) fn allows_signature_count(&self, count: usize) -> bool {
         const HEADER_ENTRIES: usize = 32;
         const VALIDATORS_PER_EXTRA_ENTRY: usize = 64;
-        let validators = self.signers().len();
+        let validators = self.validator_positions().len();
         let is_encrypted = self.recipient().is_some();
         let overhead =
             if is_encrypted { HEADER_ENTRIES + validators / VALIDATORS_PER_EXTRA_ENTRY } else { 0 };
@@ -217,7 +217,7 @@ impl Content {
     }
 
     /// Returns the exits that the change signs, whether they are to be published or kept as files.
-    pub fn signed_exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
+    pub fn exits_to_sign(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         let (Content::Exit { epoch, validators } | Content::ExitFiles { epoch, validators, .. }) = self
         else {
             return Vec::new();
@@ -309,7 +309,7 @@ impl Content {
     /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed. `created` is the time of
     /// the suggestion, in Unix seconds.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
-        let validator_positions = self.signers();
+        let validator_positions = self.validator_positions();
         check_validator_positions(&validator_positions, lock)?;
         if let Content::ExitFiles { recipient: encryption_key, .. } = self {
             check_encryption_key(encryption_key)?;
@@ -338,8 +338,8 @@ impl Content {
         if !matches!((self, other), (Content::Fees { .. }, Content::Fees { .. })) {
             return false;
         }
-        let own_validators: BTreeSet<u32> = self.signers().into_iter().collect();
-        other.signers().iter().any(|position| own_validators.contains(position))
+        let own_validators: BTreeSet<u32> = self.validator_positions().into_iter().collect();
+        other.validator_positions().iter().any(|position| own_validators.contains(position))
     }
 
     /// Whether the change publishes exits. A change that only makes exit files does not.

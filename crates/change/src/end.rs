@@ -214,7 +214,7 @@ impl Ends {
     ///
     /// A proof needs f + 1 reports, and an abandoned change may already have f. If these reports still counted, one faulty operator could
     /// complete the proof of a change that all others have given up.
-    pub fn void(&mut self, id: Id) {
+    pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
             held_reports.by_key.retain(|_, (end, _)| end.id != id);

@@ -237,7 +237,7 @@ impl Lifecycle {
         let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
         if must_stop != self.is_engine_stopped {
             self.is_engine_stopped = must_stop;
-            step.actions.push(Action::PassContradiction(must_stop));
+            step.actions.push(Action::SetEngineStopped(must_stop));
         }
     }
 

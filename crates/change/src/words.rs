@@ -9,7 +9,7 @@ use crate::entry::{Entry, State};
 impl Content {
     /// Returns a short description of the change.
     pub fn title(&self) -> String {
-        let validators = count(self.signers().len(), "validator");
+        let validators = count(self.validator_positions().len(), "validator");
         match self {
             Content::Fees { .. } => format!("change the fee recipient or gas limit of {validators}"),
             Content::Exit { .. } => format!("exit {validators}"),

@@ -229,7 +229,7 @@ impl Host {
     }
 
     /// Sets whether this node's peer information says that its ledger has promised a last epoch.
-    pub fn set_promised(&self, has_promised: bool) {
+    pub fn set_shares_expire(&self, has_promised: bool) {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
 

@@ -201,7 +201,7 @@ impl Changes<'_> {
                 continue;
             }
             let Some(exit_holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
-            let addition = ExitRecord::of(exit_holder, &entry.content().signed_exits(board.lock()));
+            let addition = ExitRecord::of(exit_holder, &entry.content().exits_to_sign(board.lock()));
             crate::exit_record::note(&self.recovery.context.config.data, &addition);
             self.recorded.insert(entry.id);
         }

@@ -33,7 +33,7 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
     // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
     for (id, directory) in abandoned(data) {
         if directory.join(VOID).exists() {
-            ends.void(id);
+            ends.mark_abandoned(id);
         }
     }
     Ok(ends)
@@ -113,7 +113,7 @@ mod tests {
         let (data, cluster) = (DataDirectory::at(place.path()), crate::fixtures::cluster());
         let known = || read(&data, &cluster.lock, &cluster.nodes[0].key).expect("it is read");
         let (mut ends, id) = (known(), Id(Root([7; 32])));
-        ends.void(id);
+        ends.mark_abandoned(id);
         for _ in 0..2 {
             note_void_for_older_releases(&data, &ends).expect("it is noted");
         }

@@ -370,7 +370,7 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
 /// The marker file that exists while no process has used the node's new key shares. The file also records the epoch after which these
 /// shares may sign.
 #[derive(Clone, Debug)]
-pub struct FirstEpoch(PathBuf);
+pub struct UnusedSharesMarker(PathBuf);
 
 #[derive(Serialize, Deserialize)]
 struct FirstEpochContent {
@@ -378,10 +378,10 @@ struct FirstEpochContent {
     last_old_epoch: Epoch,
 }
 
-impl FirstEpoch {
+impl UnusedSharesMarker {
     /// Returns a handle to the file that records the epoch in which new key shares begin. Nothing is read yet.
-    pub fn of(data: &DataDirectory) -> FirstEpoch {
-        FirstEpoch(data.path(names::FIRST_EPOCH))
+    pub fn of(data: &DataDirectory) -> UnusedSharesMarker {
+        UnusedSharesMarker(data.path(names::FIRST_EPOCH))
     }
 
     /// Writes the marker which says that no process has used this lock's key shares yet. These shares take over after `last_old_epoch`.

@@ -2,7 +2,7 @@
 
 use change::node_state::{Markers, NodeState};
 
-use crate::lock_rotation::{FirstEpoch, LockRotation, left_lock};
+use crate::lock_rotation::{LockRotation, UnusedSharesMarker, left_lock};
 use crate::{DataDirectory, names};
 
 /// What every command tells the operator of a node that has left its cluster.
@@ -18,7 +18,7 @@ impl DataDirectory {
             // If the operator has left the cluster, the hash of its last lock.
             left: left_lock(self),
             // Key shares that no process has used yet, with their first epoch.
-            unused: FirstEpoch::of(self).read(),
+            unused: UnusedSharesMarker::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),
             // True while a doppelganger check is under way.

@@ -33,7 +33,7 @@ pub enum Action {
     Keys(KeyAction),
     /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
-    PassContradiction(bool),
+    SetEngineStopped(bool),
     /// Tell the engine which peers might know of newer key shares. Attestations from these peers do not prove that restored shares are
     /// valid. Sent once per change.
     PassDoubtedPeers(BTreeSet<PeerIndex>),

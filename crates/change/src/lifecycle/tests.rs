@@ -313,22 +313,22 @@ fn a_node_stops_while_more_peers_announce_unknown_shares_than_may_lie() {
     assert_eq!(node.actions(0), [], "one of four may lie");
     node.operator(2).other_shares = Some([3; 8]);
     let step = node.step(Time(0));
-    assert_eq!(step.actions, [Action::PassContradiction(true)]);
+    assert_eq!(step.actions, [Action::SetEngineStopped(true)]);
     assert_eq!(step.findings.shares, SharesState::Contradicted(vec![PeerIndex(1), PeerIndex(2)]));
     assert_eq!(node.actions(0), []);
     node.operator(2).other_shares = None;
-    assert_eq!(node.actions(0), [Action::PassContradiction(false)]);
+    assert_eq!(node.actions(0), [Action::SetEngineStopped(false)]);
 }
 
 #[test]
 fn the_stop_lasts_until_the_ledger_has_the_proven_end() {
     let mut node = Node::new(Markers::default());
     (1..3).for_each(|at| node.operator(at).other_shares = Some([2; 8]));
-    assert_eq!(node.actions(20), [Action::PassContradiction(true)]);
+    assert_eq!(node.actions(20), [Action::SetEngineStopped(true)]);
     node.learn_end(Some(Epoch(9)));
     assert_eq!(node.actions(20), [Action::Keys(KeyAction::Expire(Epoch(9)))]);
     node.disk.promised = Some(Epoch(9));
-    assert_eq!(node.actions(20), [Action::PassContradiction(false)]);
+    assert_eq!(node.actions(20), [Action::SetEngineStopped(false)]);
 }
 
 #[test]
@@ -429,9 +429,9 @@ fn an_old_node_beside_a_new_one_does_not_hide_the_change_from_a_node_without_the
     (1..3).for_each(|at| node.operator(at).second_shares = Some([2; 8]));
     assert_eq!(node.actions(0), [], "the second nodes may be the outdated ones");
     (1..3).for_each(|at| node.operator(at).has_promised = true);
-    assert_eq!(node.actions(0), [Action::PassContradiction(true)]);
+    assert_eq!(node.actions(0), [Action::SetEngineStopped(true)]);
     node.disk.promised = Some(Epoch(9));
-    assert_eq!(node.actions(0), [Action::PassContradiction(false)]);
+    assert_eq!(node.actions(0), [Action::SetEngineStopped(false)]);
 }
 
 #[test]

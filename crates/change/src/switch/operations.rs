@@ -24,7 +24,7 @@ pub struct Plan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Archive the next lock's directory without switching to that lock.
-    PutNextAway,
+    ArchiveNextLock,
     /// Decide which pending exits survive the switch.
     ///
     /// Before the switch, the node signs each pending exit again with its new key shares. Such a copy is kept if `are_carried` is true and
@@ -41,9 +41,9 @@ pub enum Operation {
     /// Mark the node as restored.
     MarkRestored,
     /// Record the replaced lock as a former lock in the *ends* file, which lists the node's locks and the proofs that they were replaced.
-    StoreEnds {
+    StoreReplacementProofs {
         /// Whether the node signs its own report of this replacement, and includes that report in the file.
-        reports: bool,
+        add_own_report: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
     BringKeystores,
@@ -62,7 +62,7 @@ pub enum Operation {
     DeclareHistory,
     /// Carry the node's notes about its peers over to the next lock. The peers' watermarks are stored under the peers' new positions, and
     /// the new peer addresses are moved into place. The old lock's suggestions are deleted.
-    CarryNotes,
+    CarryOverFiles,
     /// Put the next lock in the place of the present one.
     ReplaceLock,
     /// Delete the directory of the next lock, which ends the switch.
@@ -78,7 +78,7 @@ impl Plan {
         // the ledger would refuse to open with it.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
-            return vec![PutNextAway];
+            return vec![ArchiveNextLock];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
@@ -92,7 +92,7 @@ impl Plan {
         // Add this node's report that the old lock was replaced; a crash might have prevented it earlier. A recovered lock gets no such
         // report, because it might be several changes ahead of the old lock.
         let add_own_report = !self.is_recovered;
-        operations.push(StoreEnds { reports: add_own_report });
+        operations.push(StoreReplacementProofs { add_own_report });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {
@@ -103,8 +103,8 @@ impl Plan {
                 operations.push(NoteUnused(last));
             }
         }
-        // `CarryNotes` adapts the stored data about peers to the next lock.
-        operations.extend([DeclareHistory, CarryNotes, ReplaceLock, RemoveNext]);
+        // `CarryOverFiles` adapts the stored data about peers to the next lock.
+        operations.extend([DeclareHistory, CarryOverFiles, ReplaceLock, RemoveNext]);
         operations
     }
 }

@@ -72,7 +72,7 @@ fn one_operator_of_three_proves_nothing_and_a_void_change_does_not_come_back() {
     let (mut ends, reports) = (Ends::open(three, key(2), b""), [report(1, 0, 0, 9), report(1, 1, 1, 9)]);
     assert_eq!((ends.take(&reports[..1]), ends.last_epoch()), (Ok(true), None));
     assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(true), Some(Epoch(9))));
-    ends.void(ID);
+    ends.mark_abandoned(ID);
     assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(false), None));
     assert!(!ends.report(End { last_epoch: Some(Epoch(9)), id: ID }));
 }
@@ -80,7 +80,7 @@ fn one_operator_of_three_proves_nothing_and_a_void_change_does_not_come_back() {
 #[test]
 fn the_file_of_the_ends_keeps_a_void_change() {
     let mut ends = Ends::open(lock(1, 1), key(3), b"");
-    ends.void(ID);
+    ends.mark_abandoned(ID);
     let json = String::from_utf8(ends.to_json()).expect("text");
     assert!(json.ends_with(&format!(r#""reports":[],"void":["{}"]}}]"#, ID.0)), "{json}");
     let mut restored = Ends::open(lock(1, 1), key(3), json.as_bytes());

@@ -63,7 +63,7 @@ pub(super) async fn run(
         let last_signing_epoch = snapshot.disk.promised;
         let do_shares_expire = last_signing_epoch.is_some() || findings.shares.last_epoch().is_some();
         // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
-        context.host.set_promised(do_shares_expire);
+        context.host.set_shares_expire(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
         jobs.keep_only(&actions);
@@ -109,7 +109,7 @@ async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &
         Action::PassBrake(StoredBrake { slashed, acknowledged }) => {
             let _ = engine.send(Input::Brake(BrakeRecord { slashed, acknowledged })).await;
         }
-        Action::PassContradiction(are_contradicted) => {
+        Action::SetEngineStopped(are_contradicted) => {
             let _ = engine.send(Input::SharesContradicted(are_contradicted)).await;
         }
         Action::PassDoubtedPeers(peers) => {

@@ -9,7 +9,7 @@ use eth::{Root, Slot, Spec};
 use store::chain_file::ChainFile;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files;
-use store::lock_rotation::{self, FirstEpoch, LockRotation, NextLock};
+use store::lock_rotation::{self, LockRotation, NextLock, UnusedSharesMarker};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Config, Error};
@@ -85,7 +85,7 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
 
 /// A node's first start with key shares that have never been used.
 pub(crate) struct FirstStart {
-    marker: FirstEpoch,
+    marker: UnusedSharesMarker,
     shares: UnusedShares,
 }
 
@@ -94,7 +94,7 @@ impl FirstStart {
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
-            marker: FirstEpoch::of(&config.data),
+            marker: UnusedSharesMarker::of(&config.data),
         })
     }
 

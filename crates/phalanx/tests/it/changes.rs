@@ -234,7 +234,7 @@ fn between_a_ceremony_and_its_new_lock_the_commands_say_what_is_waited_for() {
     stored.finish(stored.board.entries()[0].id).expect("it is stored");
     scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["has made a new lock"]);
     assert_has(&scene.at(0, "changes").well().stdout, &["carried out; `phalanx status` says when"]);
-    let note = store::lock_rotation::FirstEpoch::of(&store::DataDirectory::at(&scene.node(1)));
+    let note = store::lock_rotation::UnusedSharesMarker::of(&store::DataDirectory::at(&scene.node(1)));
     note.write(stored.board.lock().lock_hash, Epoch(12)).expect("it is written");
     let address = crate::beacon_node::nowhere().replace("http://", "");
     scene.at(1, &format!("status --monitoring-address {address}")).refused(&["begin with epoch 13"]);

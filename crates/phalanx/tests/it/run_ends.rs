@@ -90,8 +90,9 @@ fn a_stop_during_the_wait_for_new_shares_keeps_the_note_of_the_first_start() {
     let (place, url) = (node_directory(), beacon_node::start(HOODI));
     let (data, note) = (store::DataDirectory::at(place.path()), place.path().join("first-epoch.json"));
     let lock_hash = store::cluster_files::load_lock(data.lock()).expect("a lock").lock_hash;
-    let begin_after =
-        |epoch| store::lock_rotation::FirstEpoch::of(&data).write(lock_hash, Epoch(epoch)).expect("written");
+    let begin_after = |epoch| {
+        store::lock_rotation::UnusedSharesMarker::of(&data).write(lock_hash, Epoch(epoch)).expect("written")
+    };
     begin_after(beacon_node::current_epoch() + 100);
     let written = fs::read(&note).expect("it is there");
     for signal in ["TERM", "INT"] {

@@ -11,9 +11,9 @@ use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes};
 
 use super::{
-    FORMER_LOCK, FirstEpoch, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, archive, failed,
-    former, former_directory, keystores_of, make_directory, move_or_copy, own_shares, remove_directory,
-    rename_if_there, sync_parent,
+    FORMER_LOCK, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker, archive,
+    failed, former, former_directory, keystores_of, make_directory, move_or_copy, own_shares,
+    remove_directory, rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
 use crate::exits::ExitStore;
@@ -83,7 +83,7 @@ impl Switching<'_> {
     fn carry_out(&mut self, operation: Operation) -> Result<(), Error> {
         let data = &self.paths.data;
         match operation {
-            Operation::PutNextAway => self.archive_outdated_next_lock(),
+            Operation::ArchiveNextLock => self.archive_outdated_next_lock(),
             Operation::SelectExits { are_carried } => self.delete_unwanted_exits(are_carried),
             Operation::MarkSwitching => {
                 replace_file(&self.lock_rotation.directory.join(SWITCHING), &[], 0o644)
@@ -94,7 +94,9 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
-            Operation::StoreEnds { reports: add_own_report } => self.store_replacement_proofs(add_own_report),
+            Operation::StoreReplacementProofs { add_own_report } => {
+                self.store_replacement_proofs(add_own_report)
+            }
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
                 move_keystores(&waiting, &self.paths.keystores, &(&self.new_shares - &self.old_shares))?;
@@ -108,7 +110,7 @@ impl Switching<'_> {
             Operation::ReplaceSignatures => self.replace_signatures(),
             Operation::NoteBegin(last_old_epoch) => recovery::note_begin(data, &self.next, last_old_epoch),
             Operation::NoteUnused(last_old_epoch) => {
-                let unused_shares_marker = FirstEpoch::of(data);
+                let unused_shares_marker = UnusedSharesMarker::of(data);
                 unused_shares_marker.write(self.next.lock_hash, last_old_epoch)
             }
             Operation::DeclareHistory => {
@@ -116,7 +118,7 @@ impl Switching<'_> {
                     ledger_setup::read_history(&self.lock_rotation.output().join(names::SIGNING_HISTORY))?;
                 ledger_setup::declare(data, &history).map(drop)
             }
-            Operation::CarryNotes => self.carry_over_files(),
+            Operation::CarryOverFiles => self.carry_over_files(),
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
                 self.lock_rotation.remove()?;

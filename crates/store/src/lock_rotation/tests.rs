@@ -111,7 +111,7 @@ impl Changing {
         assert_eq!(known.reports(&[self.cluster.lock.lock_hash]).len(), 1);
         let begin = fs::read_to_string(self.file("shares-begin")).expect("it is noted");
         assert_eq!(begin, format!("{} 12\n", self.next.shares_hash()));
-        let note = FirstEpoch::of(&self.data());
+        let note = UnusedSharesMarker::of(&self.data());
         assert_eq!(
             [self.next.lock_hash, Root::ZERO]
                 .map(|lock| note.read().filter(|(hash, _)| *hash == lock).map(|(_, last)| last)),

@@ -223,7 +223,7 @@ impl World {
         let promised = disk.signer.promised();
         disk.journal.take_if(|journal| journal.lock.is_none());
         for given_up in &self.given_up {
-            ends.void(given_up.id);
+            ends.mark_abandoned(given_up.id);
             disk.past.voided.insert(given_up.id);
             if disk.signer.promised() == Some(given_up.last_epoch) && disk.next.is_none() {
                 disk.signer.withdraw_handover().expect("the disk works");

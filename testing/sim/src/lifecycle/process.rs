@@ -178,7 +178,7 @@ impl World {
         let (disk, Some(process)) = (&mut machine.disk, machine.process.as_mut()) else { return };
         match action {
             Action::AskPeers | Action::Restart => {}
-            Action::PassContradiction(is_contradicted) => {
+            Action::SetEngineStopped(is_contradicted) => {
                 let is_obeyed = !matches!(
                     self.flaw,
                     Some(Flaw::OnlyFetches | Flaw::IgnoresOtherShares | Flaw::TrustsQuietChain)

@@ -151,13 +151,13 @@ impl World {
 
     fn operate(&mut self, at: usize, operation: Operation) {
         let last_epoch = self.handover(&self.machines[at].disk);
-        if let Operation::StoreEnds { reports } = operation {
-            return self.store_ends_at_switch(at, reports);
+        if let Operation::StoreReplacementProofs { add_own_report } = operation {
+            return self.store_ends_at_switch(at, add_own_report);
         }
         let disk = &mut self.machines[at].disk;
         let next = disk.next.as_mut().expect("only the last operation removes the directory");
         match operation {
-            Operation::PutNextAway => disk.archived_next = disk.next.take(),
+            Operation::ArchiveNextLock => disk.archived_next = disk.next.take(),
             Operation::SelectExits { are_carried } => {
                 next.exits.retain(|epoch, _| are_carried && disk.exits.contains_key(epoch));
             }
@@ -181,9 +181,11 @@ impl World {
             Operation::ReplaceLock => disk.lock = next.lock,
             Operation::RemoveNext => self.end_switch(at),
             // A world knows the former locks and their generations anyway, and has no watermarks.
-            Operation::ArchiveLock | Operation::NoteBegin(_) | Operation::CarryNotes => {}
+            Operation::ArchiveLock | Operation::NoteBegin(_) | Operation::CarryOverFiles => {}
             // An earlier attempt has done these.
-            Operation::ReplaceSignatures | Operation::DeclareHistory | Operation::StoreEnds { .. } => {}
+            Operation::ReplaceSignatures
+            | Operation::DeclareHistory
+            | Operation::StoreReplacementProofs { .. } => {}
         }
     }
 

@@ -192,7 +192,7 @@ pub(super) fn read_board(scene: &Scene) -> u8 {
 pub(super) fn open_ends(scene: &Scene) -> Change<'_> {
     let mut ends = store::ends::read(&scene.data, lock(), node_key()).expect("it is read");
     Box::new(move |number| {
-        ends.void(Id(Root([number; 32])));
+        ends.mark_abandoned(Id(Root([number; 32])));
         store::ends::write(&scene.data, &ends).expect("it is stored");
     })
 }

@@ -189,8 +189,7 @@ impl CheckedChange {
         content: &Content,
         chain: ChainView,
     ) -> anyhow::Result<CheckedChange> {
-        // `signed_exits` lists the exit messages that an approval would sign.
-        let exits = content.signed_exits(&pending_changes.lock);
+        let exits = content.exits_to_sign(&pending_changes.lock);
         exit::require_indices(&exits, &chain)?;
         let keys: Vec<_> = exits.iter().map(|(key, _)| *key).collect();
         let signer = Some(signer(pending_changes, approver, &keys)?);
@@ -442,7 +441,7 @@ impl CheckedChange {
         let signatures = match (&self.signer, &self.spec) {
             // Exits or exit files. Only these changes need the chain's `spec`.
             (Some(signer), Some(spec)) => {
-                let exits_to_sign = content.signed_exits(lock);
+                let exits_to_sign = content.exits_to_sign(lock);
                 runtime.block_on(signer.exits(&Consent::given_by_operator(&exits_to_sign), spec))?
             }
             // A change of fees.

@@ -179,7 +179,7 @@ fn require_same_request(
     earlier: &Entry,
     wanted: &BTreeSet<GroupKey>,
 ) -> anyhow::Result<()> {
-    let exits = earlier.content().signed_exits(&pending_changes.lock);
+    let exits = earlier.content().exits_to_sign(&pending_changes.lock);
     let id = earlier.id;
     ensure!(
         exits.iter().all(|(key, _)| wanted.contains(key)),
@@ -203,7 +203,7 @@ fn combine(
     }
     let (own, exits, spec) = (
         pending_changes.stored.held_signatures(id)?,
-        entry.content().signed_exits(&pending_changes.lock),
+        entry.content().exits_to_sign(&pending_changes.lock),
         spec(pending_changes)?,
     );
     let (mut opened, mut wrong) = (Vec::new(), BTreeSet::new());

@@ -31,7 +31,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     let mut board = board(&arguments.node, &lock)?;
     let held = stores.iter().flat_map(ExitStore::by_validator).map(|(key, exit)| (key, exit.message));
     let entries = board.iter().flat_map(|stored| stored.board.entries());
-    let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().signed_exits(&lock))).collect();
+    let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().exits_to_sign(&lock))).collect();
     let record = super::record::read(&arguments.node);
     let keys = named(arguments, &lock, &known, &record)?;
 
@@ -126,7 +126,7 @@ fn named(
 fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&change::Entry| {
-        let exits = entry.content().signed_exits(stored.board.lock());
+        let exits = entry.content().exits_to_sign(stored.board.lock());
         entry.approved().contains(&stored.board.me()) && exits.iter().any(|(key, _)| keys.contains(key))
     };
     let approved: Vec<_> =

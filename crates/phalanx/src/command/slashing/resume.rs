@@ -130,7 +130,7 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     if !arguments.yes {
         terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
     }
-    ends.void(id);
+    ends.mark_abandoned(id);
     store::ends::write(&data, &ends)?;
     store::ends::note_void_for_older_releases(&data, &ends)?;
     eprintln!(

@@ -11,7 +11,7 @@ use dkg::Compatibility;
 use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
 use staking::chain_view::ChainView;
-use store::lock_rotation::{self, FirstEpoch};
+use store::lock_rotation::{self, UnusedSharesMarker};
 use store::{cluster_files, exit_record, names};
 use tokio_util::sync::CancellationToken;
 
@@ -77,7 +77,7 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
         && let Some(last) = lock_rotation::last_old_epoch(&output.join(names::SIGNING_HISTORY))?
     {
         let lock = cluster_files::load_lock(&output.join(names::LOCK))?;
-        FirstEpoch::of(&arguments.run.node.data()).write(lock.lock_hash, last)?;
+        UnusedSharesMarker::of(&arguments.run.node.data()).write(lock.lock_hash, last)?;
         let told = exit_record::read_file(&place.setup().join(names::EXIT_RECORD))?;
         exit_record::add(&arguments.run.node.data(), &told)?;
     }

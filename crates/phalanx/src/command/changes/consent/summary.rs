@@ -51,7 +51,7 @@ impl CheckedSuggestion<'_> {
             // The list of builders is the same everywhere, and each exit has to be read.
             Content::Builders(_) | Content::Exit { .. } => lines.extend(self.checked.lines.clone()),
             // The operator has to see which validators they are, if others of the cluster keep their fees.
-            Content::Fees { .. } if content.signers().len() < lock.validators.len() => {
+            Content::Fees { .. } if content.validator_positions().len() < lock.validators.len() => {
                 lines.extend(self.checked.lines.clone());
             }
             Content::Fees { .. } | Content::ExitFiles { .. } | Content::Validators(_) => {}
