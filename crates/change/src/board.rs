@@ -315,7 +315,7 @@ impl Board {
         self.ceremony = id;
     }
 
-    /// Tells the board which changes the cluster has abandoned. Such a change is [void](Ends::void), and counts as failed.
+    /// Tells the board which changes the cluster has abandoned. Such a change is [void](Ends::mark_abandoned), and counts as failed.
     ///
     /// Call this before loading the stored statements, because the call affects only suggestions that are added later.
     pub fn set_void(&mut self, ends: &Ends) {

@@ -221,7 +221,7 @@ impl Ends {
         }
     }
 
-    /// Returns the changes that the cluster has [abandoned](Ends::void).
+    /// Returns the changes that the cluster has [abandoned](Ends::mark_abandoned).
     pub fn void_changes(&self) -> &BTreeSet<Id> {
         &self.void
     }

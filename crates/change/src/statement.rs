@@ -59,7 +59,7 @@ pub enum Body {
     Signatures {
         /// The suggestion.
         id: Id,
-        /// This operator's partial signatures, one for each validator. [`Content::signers`] gives the order of the validators.
+        /// This operator's partial signatures, one for each validator. [`Content::validator_positions`] gives the order of the validators.
         signatures: Vec<SignatureBytes>,
     },
     /// The operator's node has the new lock, signed by all operators.
