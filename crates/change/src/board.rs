@@ -93,8 +93,9 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports of a new lock, sorted so that the most-reported change comes last. [`Ends`] keeps each operator's
-    /// last report, so that change wins if an operator has reported several.
+    /// Returns the operators' reports of a new lock, sorted so that the most-reported change comes last.
+    ///
+    /// If an operator has reported several changes, [`Ends`] keeps the last, which is the most-reported one.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -200,7 +201,7 @@ impl Board {
         Ok(())
     }
 
-    /// Whether this node's operator is committed to the suggestion `entry`, so that a conflicting `proposed` change has to wait.
+    /// Whether `proposed` must wait if it conflicts with `entry`, because this node's operator is committed to `entry`.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -213,8 +214,8 @@ impl Board {
             return matches!(state, State::Agreed | State::Done);
         }
         match state {
-            // An approval binds this node only until it has sent its signatures. Otherwise one peer that never signs would block every
-            // later change.
+            // Our approval blocks other changes only until we have sent our signatures. If it blocked them longer, a peer that never signs
+            // could block them forever.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -330,7 +331,7 @@ impl Board {
             .entries
             .values()
             .any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done);
-        // A node takes part in one ceremony at a time, and in none once its lock has been replaced.
+        // Begin no ceremony while one is running, or after the lock has been replaced.
         let mut may_begin_ceremony = self.ceremony.is_none() && !has_new_lock;
         for entry in self.entries() {
             let id = entry.id;
@@ -361,8 +362,8 @@ impl Board {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // A `recipient` means that the exits go into files. The author's command releases the signatures once the files are written, so the
-        // author's node must not.
+        // For exit files, the suggesting operator's CLI command releases the signatures after it writes the files. That operator's node
+        // must not release them.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -449,13 +450,12 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 
 /// Checks that the operator may make this statement about the suggestion.
 ///
-/// A statement with partial signatures is large, so it is allowed only once enough operators have approved. A report of a new lock needs
-/// these approvals too.
+/// `Signatures` (which is large) and `Changed` are allowed only once enough operators have approved.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    // The author may suggest and withdraw even if it is not among the needed operators.
-    let is_suggestion_or_withdrawal =
+    // The author may suggest and withdraw a change even if the change does not need the author's approval.
+    let is_author_suggesting_or_withdrawing =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
-    let may_speak = is_suggestion_or_withdrawal || entry.needed.operators.contains(&operator);
+    let may_speak = is_author_suggesting_or_withdrawing || entry.needed.operators.contains(&operator);
     if !may_speak {
         return Err(Refusal::NotAsked);
     }

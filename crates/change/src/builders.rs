@@ -30,8 +30,7 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` does not hash inputs of 32 bytes or less: it returns them padded. `DOMAIN` makes the input longer, so the data stays
-        // hidden.
+        // The data is secret, and `hash_bytes` returns inputs of up to 32 bytes unhashed. `DOMAIN` makes the input longer than that.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }

@@ -47,7 +47,7 @@ pub enum Content {
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// This change needs no signatures of validators. So when an operator releases its partial signatures, it sends an empty list.
+    /// Validators sign nothing for this change, so each operator releases zero partial signatures.
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
@@ -379,7 +379,7 @@ fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refus
     Ok(())
 }
 
-/// Checks the length and the characters of the public key for which operators encrypt their partial signatures of exits.
+/// Checks an encryption key's length and characters. Operators encrypt their partial exit signatures to this key.
 fn check_encryption_key(key: &str) -> Result<(), Refusal> {
     if key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Err(impossible("its key for the signatures is not valid"));

@@ -83,8 +83,8 @@ pub struct Ends {
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<Statement>,
-    /// For each reported change that removes operators, the suggestion of that change. A report names its suggestion by hash, so a sender
-    /// cannot substitute another suggestion.
+    /// The suggestions behind the reported removals of operators. A report names its suggestion by hash, so a sender cannot substitute
+    /// another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Statement>,
 }
@@ -95,8 +95,8 @@ struct Reports {
     by_key: BTreeMap<ReportKey, (End, Statement)>,
 }
 
-/// Identifies a report about one lock. An operator can make two such reports: that a change added validators, and that a later change
-/// replaced the key shares.
+/// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when its key shares
+/// are replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReportKey {
     operator: u8,
@@ -136,8 +136,8 @@ struct StoredLock {
 impl Reports {
     /// Returns the proven [`End`] of `lock`. A proof needs f + 1 equal reports, and at least two in a cluster of three or more.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // Tolerate one liar even with three nodes (f = 0), or one stolen node key could stop the other two. The two reports that this needs
-        // always exist: a ceremony has at least two participants.
+        // With three nodes f = 0, but still require two reports. Otherwise one stolen node key could stop the other two nodes. Every
+        // ceremony has at least two participants to report.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
@@ -158,8 +158,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// Each operator gets one report of each kind: "validators added" and "key shares replaced". Adds nothing if that report exists
-    /// already, or if this node is not an operator of the lock.
+    /// An operator can make one report of each kind: "validators added" and "key shares replaced". Adds nothing if this node has already
+    /// made a report of this kind, or is not an operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -230,8 +230,7 @@ impl Ends {
     pub fn to_json(&self) -> Vec<u8> {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();
-        // The abandoned changes and the suggestions that remove operators are stored once, with the first lock. `mem::take` moves them
-        // there, and leaves empty lists for the other locks.
+        // `void` (abandoned changes) and `removals` belong to no single lock. `mem::take` puts them in the first lock's entry only.
         let stored = self.locks.iter().map(|(lock, held_reports)| StoredLock {
             lock: lock.clone(),
             reports: held_reports.statements().collect(),
@@ -273,8 +272,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the shares of an earlier lock. Also true for the current shares if an earlier lock had them: adding
-    /// validators keeps the shares.
+    /// Whether any earlier lock had the shares `announced`. They might still be current, because adding validators changes the lock but
+    /// keeps the shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -282,9 +281,12 @@ impl Ends {
         former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs a report that a ceremony has replaced this node's current lock. Returns whether the report is new. If the key shares were
-    /// replaced too, also signs a report for each older lock that used the old shares, because a peer can verify only reports about its own
-    /// lock.
+    /// Signs a report that the current lock was replaced.
+    ///
+    /// If the shares were replaced too, also reports every older lock with those shares: a peer may still run one, and can verify only a
+    /// report about that lock.
+    ///
+    /// Returns whether any report is new.
     pub fn report(&mut self, end: End) -> bool {
         if self.void.contains(&end.id) {
             return false;
@@ -295,8 +297,8 @@ impl Ends {
         let mut is_new = false;
         for (lock, held_reports) in &mut self.locks {
             let is_present_lock = lock.hash == present_hash;
-            let are_its_shares_replaced = lock.shares == present_shares && end.replaces_shares();
-            if is_present_lock || are_its_shares_replaced {
+            let had_the_replaced_shares = lock.shares == present_shares && end.replaces_shares();
+            if is_present_lock || had_the_replaced_shares {
                 is_new |= held_reports.add_own_report(lock, end, &self.key, &self.node);
             }
         }
@@ -349,8 +351,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // A faulty operator's held report can block a proof. So overwrite held reports if `offered` is the stronger proof. A proof of
-            // new key shares is stronger than one of added validators.
+            // We keep one report per operator and kind, so a false report can occupy the place of one that a proof needs. Overwrite ours if
+            // `offered` proves more.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -380,8 +382,8 @@ impl Ends {
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The reports prove only the suggestion's ID, which does not cover the signature. Verify the signature, or a peer could send
-        // megabytes of junk in its place.
+        // The ID that the reports prove does not cover the signature field. Without this check, a peer could fill that field with megabytes
+        // of junk.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -415,8 +417,6 @@ impl Ends {
     }
 
     /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
-    ///
-    /// A peer that cannot dial us puts `asked` into its reply to one of our requests.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -463,7 +463,7 @@ impl Ends {
         locks
     }
 
-    /// Whether a change is proven, but this node cannot tell if it removed this operator.
+    /// Whether this node has proof of a change, but cannot tell whether that change removed its operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has signed a report of new key shares, it took part in the ceremony. So it knows who was removed.

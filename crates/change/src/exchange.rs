@@ -21,8 +21,8 @@ pub struct Question {
     lock: Root,
     /// The statements that the asking node already has: their authors, by suggestion and kind.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so without
-    /// this flag every answer would resend them.
+    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard them, so they are sent only if
+    /// this is set.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.
@@ -82,7 +82,7 @@ impl Question {
                 if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // Stop once the answer has reached the size of the largest statement. It therefore stays below `2 * STATEMENT_BYTES`.
+                // Stop at `STATEMENT_BYTES`. The last statement adds at most that much, so the answer stays below `2 * STATEMENT_BYTES`.
                 if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
                     return answer;
                 }
@@ -94,7 +94,7 @@ impl Question {
         answer
     }
 
-    /// Returns the suggestions that the asking node can accept, in the order in which their statements go into an answer.
+    /// Returns the suggestions to put in the answer, most important first. Leaves out those that the asker would reject.
     ///
     /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. So if an answer
     /// hits its size limit, a faulty author's unapproved suggestions are cut first.

@@ -94,8 +94,8 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Group holders that have the same description, such as all former operators. The key uses a dummy count of 0, so that the count
-        // does not split a group.
+        // Merge holders with the same description, such as all former operators. The description includes the number of validators, so pass
+        // 0 for all.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -132,7 +132,7 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author might already hold complete exits: either we sent it our signatures, or it reaches the threshold without us.
+        // The author might already hold complete exits, if we have signed or if enough others have.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;

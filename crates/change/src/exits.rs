@@ -12,10 +12,9 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two markers that can cancel this exit: one for this exit alone, one for all of the validator's exits. `epoch` is the epoch
-/// in the exit message.
+/// Returns the two [`Dropped`] notes that would drop this exit: one for its epoch, one for any epoch.
 ///
-/// The caller looks these markers up in its storage. It deletes both if the operator later signs or approves the exit.
+/// The caller checks whether either note is stored, and deletes both if the operator later signs or approves the exit.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }

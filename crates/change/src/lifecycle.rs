@@ -45,7 +45,7 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The expiry epoch that the operators' reports prove, as last sent to the ledger. Prevents sending it twice.
+    /// The last proven expiry that was sent to the ledger, so that it is not sent twice.
     sent_proven_expiry: Option<Epoch>,
     /// The expiry epoch from a recovered lock, once sent to the ledger. Prevents sending it twice.
     sent_recovered_expiry: Option<Epoch>,
@@ -72,7 +72,7 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// Whether the node has asked its peers if they can sign during this restart.
+    /// Whether, for this restart, the node has already asked its peers if they can sign.
     has_asked: bool,
 }
 
@@ -162,8 +162,7 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Send every change of the stored brake, even if the engine has already halted. Otherwise the replay of a recording that began
-        // after the slashing would not halt.
+        // Send this even if the engine has halted, so that a recording of its inputs that starts later also replays the halt.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -244,15 +243,15 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// The shares might have been given an expiry after the backup was made. So doubt each peer that has stored an expiry or has not
-    /// reported yet. If our own ledger has the expiry, doubt no one: the ledger enforces it.
+    /// The restored shares might have expired since the backup. A peer that has stored an expiry, or has not reported yet, might be
+    /// attesting with newer shares, so doubt it. If our own ledger has the expiry, doubt no one: the ledger enforces it.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
         if self.is_restored && !have_we_stored_expiry {
             for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != self.me) {
                 let has_stored_expiry = operator.has_promised;
-                // Until a peer reports which lock it runs, assume that its key shares might expire too.
+                // Treat a peer that has not reported its lock like one that has stored an expiry.
                 let is_report_missing = operator.lock.is_none();
                 if has_stored_expiry || is_report_missing {
                     doubted.insert(peer);
@@ -270,7 +269,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // `has_promised`: the peer's shares have a last epoch. So the peer has been in a ceremony, which might have replaced our shares.
+        // A peer with `has_promised` has been in a ceremony, which might have replaced our shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -287,7 +286,7 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Sets `are_shares_replaced` once more than f peers have announced unknown shares for `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Sets `are_shares_replaced` if more than f peers keep announcing other shares for at least `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // Each of these two findings means that more than f peers announce other shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -332,6 +331,7 @@ impl Lifecycle {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
             disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
+        // An earlier parcel must be overwritten even if only backups of `lock` remain, because discarded backups can still open it.
         let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
         let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
         if recipients.is_empty() {
@@ -370,18 +370,18 @@ impl Lifecycle {
         }
         let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
         let current_epoch = self.epoch(facts);
-        let state_of_new_shares = |(&peer, operator): (&PeerIndex, &Operator)| {
+        let to_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
             let has_recent_attestation = operator
                 .attested_in
                 .is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= current_epoch.0);
             let is_me = peer == self.me;
             let lock = if is_me { PeerLock::Same } else { self.classify_peer_lock(operator, facts) };
             let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
-            // A cluster without active validators has no attestations that could show the new shares at work.
+            // Without active validators, no attestation can prove that the new shares work.
             let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
             (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
-        let holders = facts.operators.iter().map(state_of_new_shares).collect();
+        let holders = facts.operators.iter().map(to_holder).collect();
         let retention = Retention::judge(&holders, latest_last_epoch, current_epoch);
         if retention == Retention::Delete {
             step.actions.push(Action::Keys(KeyAction::DeleteFormer));
@@ -413,8 +413,8 @@ impl Lifecycle {
 
     /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// The pending exits are *carried* over: the new shares sign them again. But a lower threshold would let fewer operators complete these
-    /// exits. So if the new lock lowers the threshold, the exits are given up.
+    /// The new shares sign the pending exits again, unless the new lock lowers the threshold: fewer operators would then be enough to
+    /// complete an exit.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -473,7 +473,7 @@ impl Lifecycle {
         let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
-            // The cluster misses the threshold whenever this node restarts, so do not postpone the restart.
+            // Waiting cannot help: even with all peers up, the cluster is below the threshold without this node.
             first_turn.postponements = MAX_POSTPONEMENTS;
         }
         let mut turn = self.restart.unwrap_or(first_turn);
@@ -545,7 +545,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the peer's key shares, if it differs from ours.
 ///
-/// `second_shares` is the hash of a second node that the peer runs after `phalanx edit`. It counts only if this node missed that edit.
+/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those shares, and is
+/// returned only if we missed the edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -567,7 +568,7 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the node's next key shares take over, if the node has such shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The next lock is unreadable. Use the last epoch that the operators have proven, or else the one that the ledger has promised.
+        // Use the old shares' last epoch from the operators' reports, or else from the ledger.
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch

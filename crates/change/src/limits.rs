@@ -34,7 +34,7 @@ pub const ADDRESSES: usize = 8;
 /// The most characters in a new operator's network address.
 pub const ADDRESS_CHARACTERS: usize = 200;
 
-/// The most characters in the public key for which signatures are encrypted.
+/// The maximum length of the public key to which exit signatures are encrypted.
 pub const RECIPIENT_CHARACTERS: usize = 2_048;
 
 /// The most bytes in one statement. The signatures of [`VALIDATORS`] validators take about half of this.

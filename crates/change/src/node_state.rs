@@ -109,10 +109,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the ledger is trusted without a rollback check, or `None` once the new shares' first slot is over.
-    ///
-    /// An `UnusedShares` exists only for shares that no process has used. So the node cannot have forgotten a signature or a consensus
-    /// message.
+    /// Unused shares have signed nothing, so they can skip the rollback check until their first slot ends. Returns the time from which the
+    /// ledger is trusted, or `None` after that slot.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -122,7 +120,7 @@ impl UnusedShares {
         if now.0 >= end_of_first_slot {
             return None;
         }
-        // Trust the ledger from just before the new shares' first slot, so that the node performs that slot's duties.
+        // Trust from now. If the first slot has begun, backdate to just before it, so that its duties still run.
         let just_before_first_slot = Time(begin - 1);
         Some(now.min(just_before_first_slot))
     }
@@ -176,7 +174,8 @@ impl NodeState {
         self.left == Some(lock_hash)
     }
 
-    /// If no process has used this lock's key shares yet, returns an [`UnusedShares`] with their first epoch.
+    /// If no process has used this lock's key shares yet, returns an [`UnusedShares`] with their first epoch. Returns `None` if that epoch
+    /// would overflow.
     pub fn unused_shares(self, lock_hash: Root) -> Option<UnusedShares> {
         let (unused_lock, last_old_epoch) = self.unused?;
         if unused_lock != lock_hash {
@@ -185,8 +184,8 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped. Only a ledger that the node has kept all along qualifies. A ledger is known to lack
-    /// signatures if it was restored, or was created when the node took over from Charon.
+    /// Whether the rollback check may be skipped. False for a restored ledger, and for one created on migration from Charon: both can lack
+    /// signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
@@ -203,8 +202,7 @@ impl NodeState {
         if has_unfinished_check {
             return Watch::GoesOn;
         }
-        // Skip the doppelganger check: new shares come from a change of the running cluster, so it would only find the cluster's own
-        // attestations.
+        // The old shares attested until just now, and the check would mistake that for a doppelganger.
         if has_new_shares {
             return Watch::Needless;
         }

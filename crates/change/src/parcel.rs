@@ -30,7 +30,7 @@ pub struct Generation {
     pub lock: Root,
     /// The hash of the lock's key shares ([`Lock::shares_hash`]).
     pub shares: Root,
-    /// The last epoch of the preceding key shares. `None` for the first shares that the node has had.
+    /// The last epoch in which the previous shares could sign. `None` if the node had no previous shares.
     pub last_old_epoch: Option<Epoch>,
     /// The number of validators in the lock.
     pub validators: usize,
@@ -50,22 +50,20 @@ impl Generation {
     /// Whether a node may switch from `present` to `self`. `present_expiry` is the proven last epoch of `present`'s key shares, if any.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // Same key shares: switch only if `self` adds validators and the shares do not expire.
+            // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
-        // `last_old_epoch` is the last epoch of the previous shares (`None` for a cluster's first shares), so a higher value means newer
-        // shares.
+        // A generation's shares begin after its `last_old_epoch` (`None` for the first shares), so higher means newer.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The parcel's shares and our present shares must not both sign in one epoch. We can check this only if `present_expiry` is known.
-        let is_free_of_overlap = present_expiry.is_none() || self.last_old_epoch >= present_expiry;
+        // The parcel's shares must begin after ours expire. If our expiry is unknown, accept the parcel.
+        let is_free_of_overlap = present_expiry.is_none_or(|expiry| self.last_old_epoch >= Some(expiry));
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
     /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
-    /// Returns the [`Generation`] of the chosen parcel, or `None` if the node needs no parcel.
     ///
-    /// `self` describes the restored lock. `ends` tells whether a change has provably replaced that lock.
+    /// `self` is the generation of the restored lock. Returns `None` if nothing shows that this lock was replaced.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
@@ -124,8 +122,8 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// Exception: if all other backups were discarded, their keys still open the existing parcel. To overwrite it, encrypt a new one to the
-    /// backups of `lock`.
+    /// Exception: a parcel exists, and only backups of `lock` remain. Discarded backups can still open that parcel, so it must be replaced,
+    /// and the backups of `lock` are the only recipients left.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;

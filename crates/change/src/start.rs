@@ -52,11 +52,10 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// What a starting node does if no process has used its key shares yet. A marker file records that the shares are unused, and lets the node
-/// skip the rollback check.
+/// How a starting node treats key shares that a marker file shows to be unused. Unused shares need no rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// The node waits until this time, when its peers restart with the new key shares. The "unused shares" marker is kept, so that the node
+    /// Wait until the peers restart with the new key shares, at the given time. The "unused shares" marker is kept, so that the node
     /// resumes the wait after a restart.
     WaitUntil(Time),
     /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. If that file stayed, a later
@@ -74,7 +73,7 @@ impl FirstUse {
         if now < moment {
             return FirstUse::WaitUntil(moment);
         }
-        // `trusted_since` is set only if the node has not missed the shares' first slot. The node then skips the rollback check.
+        // A node that is in time for the shares' first slot gets a `trusted_since`, and skips the rollback check.
         FirstUse::Begin { trusted_since: shares.trusted_since(now, spec) }
     }
 }

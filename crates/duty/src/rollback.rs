@@ -38,9 +38,9 @@ pub struct PeerMemory {
     /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset this time.
     pub since: Time,
     /// For each peer, the time since which its messages have arrived without a gap. Lists only the peers that were still in contact when
-    /// this memory was saved.
+    /// these records were saved.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this memory was saved.
+    /// When these records were saved. They cover nothing later.
     pub until: Time,
 }
 
@@ -60,7 +60,7 @@ pub struct WatermarkQuery {
     pub instance: InstanceId,
     /// The timestamp of the last reply that the sender got from the recipient. It proves that the sender was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender wants to know the highest signatures that the recipient has seen from it. It checks its ledger against them.
+    /// Whether the sender asks for its own highest signatures, as the recipient saw them, to check its ledger.
     pub asks: bool,
 }
 
@@ -73,8 +73,7 @@ pub struct WatermarkReply {
     pub seen: Option<Watermarks>,
     /// The time since which the replying peer has been running and recording signatures. Older releases do not report this.
     pub since: Option<Time>,
-    /// The time since which the querying node's messages have arrived at the replying peer without a gap. Older releases do not report
-    /// this.
+    /// Since when this peer has heard from the querying node without a gap. Older releases do not report this.
     pub linked_since: Option<Time>,
     /// If the querying node runs more than once, the oldest of its other processes.
     pub duplicate: Option<InstanceId>,
@@ -138,7 +137,7 @@ impl RollbackCheck {
 
     /// Restores what an earlier process of this node has seen of its peers.
     ///
-    /// If this node was down for at most `max_downtime_ns`, peers resend every signature that it missed.
+    /// After a downtime of at most `max_downtime_ns`, the record counts as unbroken, because peers resend the missed signatures.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -165,10 +164,8 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two times from the peer's reply. The peer has seen everything that this node signed since the later of the two times.
-    ///
-    /// - `peer_recording_since`: when the peer began to record signatures.
-    /// - `linked_since`: since when the peer has received all of this node's messages.
+    /// Stores when the peer began to record signatures (`peer_recording_since`), and when its unbroken link to this node began
+    /// (`linked_since`). The peer has seen everything that we signed after both.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -239,23 +236,23 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // The time of the peer's first message after its last gap, or `now` if the peer is silent.
+        // Since when we have heard from the peer without interruption, or `now` if it is silent.
         let linked_since = self.links.since(to, now).unwrap_or(now);
-        let second_process = self.duplicates.other_of(to, &query.instance, now);
+        let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
             seen: if asks_for_watermarks { Some(watermarks()) } else { None },
             // The time at which this node began to record its peers' signatures.
             since: Some(self.recording_since),
             linked_since: Some(linked_since),
-            duplicate: second_process,
+            duplicate,
         }
     }
 
     /// Returns the periodic query for a peer.
     ///
-    /// `echo` is the timestamp of the peer's last reply. It proves that this process was running then, which lets the peer see when two
-    /// copies overlap. `asks` requests this node's watermarks, until the peer has sent them.
+    /// `echo` repeats the timestamp of the peer's last reply, so the peer can detect two processes of this node running at once. `asks` is
+    /// true until the peer has reported what it saw us sign.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -301,8 +298,8 @@ impl RollbackCheck {
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
-        // An attestation with an early source could surround a lost one, so signing waits until a later checkpoint is justified. Record the
-        // wait for the status.
+        // For the status only: note whether the refused attestation needs a later justified source. With its present source, it could
+        // surround an attestation that the ledger has lost.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }

@@ -45,7 +45,8 @@ impl FormerSignatures {
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
-                // A higher target rules out a double vote. `first_source` is the lowest safe source: no old attestation has a higher one.
+                // A higher target rules out a double vote. No old attestation has a source above `first_source`, so a source at or above it
+                // cannot surround one.
                 target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),

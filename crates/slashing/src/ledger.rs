@@ -59,8 +59,8 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// Each validator's watermark of what other processes signed. It starts at the ledger's watermark at startup. Only imports and peers'
-/// reports raise it. Any record above this watermark was permitted by this process.
+/// For each validator, the highest epochs and slot that other processes have signed. Copied from the ledger at startup, and raised only by
+/// imports and peers' reports. Any higher record was permitted by this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -147,8 +147,8 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. Each call replaces the whole set, and the set is not stored.
-    /// So a beacon node's wrong response counts only until its next response.
+    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. The set comes from the beacon node. Each call replaces it and
+    /// it is never written to disk, so a wrong report lasts only until the next one.
     ///
     /// [`check`](Ledger::check) does not refuse these validators. A node votes only for consensus values that pass `check`, and one value
     /// serves all validators of a duty. Refusing a slashed validator there would make the others miss the duty too.
@@ -261,8 +261,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Raises the floor of each validator whose `seen` watermark is above its records, in one durable commit, and returns these validators.
-    /// Unknown validators are ignored.
+    /// Raises a validator's floor to its `seen` watermark if that is above its records. Returns the raised validators. All floors are
+    /// written in one commit. Unknown validators are ignored.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -274,17 +274,17 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has the
-    /// highest such signatures, as peers report them. Unknown validators are ignored.
+    /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has that
+    /// process's watermarks, as peers report them. Unknown validators are ignored.
     ///
     /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result has two groups of
     /// validators, in this order. [`Behind::is_certain`] is true only for the first group.
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: the stored source might be too low, because one peer can raise the target but only f + 1 peers can raise the
-    ///   source. The sign is a gap of more than one epoch between source and target. Nothing is written; the caller should check whether
-    ///   any peer reports a higher source.
+    /// - *Possibly behind*: the stored source is more than one epoch below the target. It might be too low, because raising the source
+    ///   takes reports from f + 1 peers, and raising the target takes one. Nothing is written; the caller should check whether any peer
+    ///   reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -317,19 +317,18 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators whose `seen` watermark is above the records that this process loaded or reconciled. Another process of this
-    /// node must have made those signatures.
+    /// Returns the validators for which peers have seen a signature that the ledger lacks.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores what this process has signed, because a newer record would hide a missing older one.
+    /// Unlike [`behind`](Ledger::behind), this ignores this process's own records, which could be higher and hide the gap.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_certain).collect()
     }
 
-    /// Compares the highest slot and epochs that other processes have signed (`seen`) with the [`Inherited`] watermarks. Ignores what this
-    /// process has recorded: a newer record could hide that the ledger lacks an older signature.
+    /// Compares `seen`, the watermarks of this node's other processes, with the [`Inherited`] watermarks. Ignores this process's own
+    /// records, which could be higher and hide a gap.
     ///
-    /// Returns a [`Behind`] for every known validator, even if the ledger is up to date. Filter with [`Behind::is_certain`].
+    /// Returns one comparison per known validator in `seen`; [`Behind::is_certain`] says whether the ledger lags.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -377,7 +376,8 @@ impl<S: Store> Ledger<S> {
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // Check the time limits first: the history permits any repeat of a recorded message, even an imported one beyond the limits.
+        // Check the time limits before the history. The history permits every recorded message again, and an imported record can lie beyond
+        // the limits.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -416,8 +416,8 @@ impl<S: Store> Ledger<S> {
 
 /// True if both hold: this process permitted `message`, and another process might have signed the same target or slot.
 ///
-/// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the highest that peers saw another process
-/// sign.
+/// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the other process's watermark, as the peers
+/// report it.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

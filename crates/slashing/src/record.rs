@@ -11,7 +11,7 @@ use crate::Signable;
 pub struct Record {
     /// The attestation's epochs or the block's slot.
     pub what: Signable,
-    /// The signing root, if it is known. A message that is recorded without a signing root is never permitted again.
+    /// The signing root, if it is known. Without a root, the ledger cannot recognize a repeat of this message, so it refuses one.
     pub signing_root: Option<Root>,
 }
 
@@ -56,7 +56,7 @@ impl From<Floor> for Watermark {
     }
 }
 
-/// A validator for which signatures were seen elsewhere that this node's ledger lacks or might lack.
+/// A validator whose signatures, as seen elsewhere, are or might be missing from this ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator.
@@ -70,9 +70,7 @@ pub struct Behind {
 impl Behind {
     /// Whether it is certain that the ledger is behind: `seen` has a higher source, target or slot than the ledger.
     pub fn is_certain(&self) -> bool {
-        // The maximum of the two differs from `ledger` only if some part of `seen` is higher.
-        let highest_of_both = self.ledger.raised_to(self.seen);
-        highest_of_both != self.ledger
+        self.seen.exceeds(self.ledger)
     }
 }
 
@@ -80,6 +78,12 @@ impl Watermark {
     /// Returns the higher source, the higher target and the higher slot of the two watermarks.
     pub fn raised_to(self, other: Watermark) -> Watermark {
         Watermark { vote: highest_epochs(self.vote, other.vote), block: self.block.max(other.block) }
+    }
+
+    /// Whether this watermark has a higher source, target or slot than `other`.
+    pub fn exceeds(self, other: Watermark) -> bool {
+        // Raising changes `other` only if some part of `self` is higher.
+        other.raised_to(self) != other
     }
 
     /// Whether this watermark is below `what`, comparing an attestation by its target and a block by its slot.

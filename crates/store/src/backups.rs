@@ -48,7 +48,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // No backup has the shares. That is normal with a remote signer, so accept a backup that was made with the present lock.
+    // With a remote signer, backups hold no shares. So it is enough that the last backup has the present lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -58,7 +58,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
     }
 }
 
-/// Whether the node was restored from a backup of a different lock, and has since caught up to the lock `lock_hash`.
+/// Whether the node was restored from a backup whose lock is not the current lock, `lock_hash`.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
     // A restore writes the hash of the backup's lock into `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched locks
     // since.
@@ -72,7 +72,7 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Also writes the marker of the doppelganger check, because old releases know only that marker.
+/// Marks a node as restored. Also writes the doppelganger marker, so that an older release, which ignores the restore marker, still waits.
 ///
 /// # Errors
 /// The markers cannot be written.

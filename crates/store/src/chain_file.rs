@@ -52,9 +52,8 @@ impl ChainFile {
     /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
     /// and from this file. Returns `None` if neither has the chain.
     ///
-    /// For a public network, the file can only add later forks; a file that contradicts the table is ignored. But a file with a different
-    /// genesis validators root is used as it is: it describes a test chain that reuses the fork version. Only an operator writes such a
-    /// file, never the node.
+    /// A file with another genesis validators root describes a test chain and is used as it is; only an operator writes one. Any other file
+    /// can only add later forks to the table, and is ignored if it contradicts the table.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or of another network.
@@ -78,7 +77,7 @@ impl ChainFile {
             self.warn_that_ignored(&contradiction.to_string());
             return Ok(Some(built_in_chain));
         }
-        // `settled` is the epoch up to which a fork list is final. The two lists agree, so take the later `settled`.
+        // The stored and built-in fork schedules agree, so use the later of the epochs up to which they are final.
         let settled = stored.settled.max(built_in_chain.settled);
         Ok(Some(KnownChain { settled, ..stored }))
     }

@@ -110,7 +110,8 @@ impl StoredBoard {
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // Keep the marker file, because a peer might yet send the missing suggestion.
+            // This marker's suggestion is not on the board. Leave the marker unhandled, so that it is loaded once a peer sends the
+            // suggestion.
             if self.board.entry(id).is_none() {
                 continue;
             }
@@ -133,7 +134,7 @@ impl StoredBoard {
             // The board accepts a statement only after its suggestion, and accepts signatures or reports only after enough approvals. The
             // missing statements may still arrive.
             Err(Refusal::Unknown | Refusal::Misplaced) => false,
-            // A suggestion from the future becomes valid when the clock reaches its time.
+            // Retry later: a suggestion dated in the future becomes valid on that date.
             Err(_) if is_dated_ahead => false,
             Err(_) => true,
         }
@@ -181,9 +182,10 @@ impl StoredBoard {
         self.write(statement.id(), &format!("{kind}-{}.json", statement.operator), &statement.to_json())
     }
 
-    /// Stores the `approval` statement. Keeps `signatures` in a local consent file until enough operators have approved.
+    /// Stores the `approval` statement.
     ///
-    /// `signatures` is empty if the change needs a ceremony. The file then only records the consent.
+    /// Also writes a local consent file, which withholds this operator's partial `signatures` until enough operators have approved. A
+    /// change with a ceremony has no such signatures.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -242,8 +244,8 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Delete just-expired suggestions and useless consents at once. Keep other files up to the maximum age: a statement that is
-            // dated ahead of our clock becomes valid later.
+            // Delete just-expired suggestions and useless consents at once. Any other file might hold a statement that was refused only
+            // because its date is in the future. Keep it until the maximum age.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -256,8 +258,9 @@ impl StoredBoard {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
-        let is_never_read_again = first_candidate.is_some_and(|name| name.starts_with(&prefix));
-        is_never_read_again && self.board.entry(id).is_none()
+        let was_handled = first_candidate.is_some_and(|name| name.starts_with(&prefix));
+        // A handled file that is not on the board was refused.
+        was_handled && self.board.entry(id).is_none()
     }
 
     /// Returns the names of all files in the directory that belong to a suggestion.
@@ -347,7 +350,7 @@ fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
     let Body::Suggestion(suggestion) = &statement.body else { return false };
-    // An ID is a hash of the suggestion. So a file with any other content fails this comparison.
+    // The ID is the suggestion's hash, so only the approved suggestion matches.
     let is_approved_suggestion = statement.id() == approved_id;
     let is_unexpired = now < suggestion.expires;
     let needs_ceremony = || suggestion.content.ceremony().is_ok_and(|change| change.is_some());

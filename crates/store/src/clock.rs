@@ -70,7 +70,7 @@ impl Clock {
     /// Moves the clock forward by `by_ns` in one step, but never beyond wall time.
     pub fn catch_up(&self, by_ns: i64) {
         let capped_ns = by_ns.min(self.behind_ns());
-        // The clock never moves backwards here.
+        // Ignore a negative step.
         let step_ns = capped_ns.max(0);
         self.offset_ns.fetch_add(step_ns, Ordering::Relaxed);
     }

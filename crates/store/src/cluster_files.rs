@@ -54,8 +54,8 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The lock's "verified" marker, to be written after the last check (the builder registrations). `None` if it is already on disk or the
-    /// checks are skipped.
+    /// The lock's "verified" marker, to write once the builder registrations are verified too. `None` if the marker exists or verification
+    /// is skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 
@@ -67,9 +67,8 @@ impl Membership {
     /// even with [`MembershipConfig::no_verify`].
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
-        // Return a key error later, so that errors in the lock are reported first.
+        // No `?` yet: errors in the lock are reported before errors in the key file.
         let key_result = load_key(&config.private_key_file);
-        // Check the wallets' signatures, unless the caller has already done so.
         let checks_wallets = !config.wallets_verified;
         // The marker file records that this lock was verified, and whether that included the wallets' signatures.
         let mut marker = None;
@@ -128,7 +127,6 @@ pub(crate) fn verify_ahead(
     directory: &Path,
 ) -> Result<(), Error> {
     let key = load_key(&config.private_key_file)?;
-    // The signatures of the operators' wallets are checked here, unless the caller has verified them already.
     let checks_wallets = !config.wallets_verified;
     let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), checks_wallets);
     if !marker.exists() {
@@ -148,7 +146,7 @@ pub(crate) fn verify_ahead(
         }
     }
     require_safe_threshold(next, path)?;
-    // The next lock must list this node. The config only supplies the paths for the error.
+    // Check that the next lock lists this node. `config_of_next_lock` makes the error name the next lock's file.
     let config_of_next_lock =
         MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
     own_share(next, &key, &config_of_next_lock).map(drop)

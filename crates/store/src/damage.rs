@@ -13,8 +13,7 @@ const MAX_BYTES: usize = 16 << 20;
 
 /// Returns a message for each file that is damaged or unreadable. A starting node would ignore these files instead of failing.
 ///
-/// `fee_overrides` is the file with the registrations that change the lock's fee recipients. If the node cannot read that file, these
-/// changes have no effect.
+/// `fee_overrides` is the file that overrides the lock's fee recipients.
 pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
     let mut messages = Vec::new();
     if let Err(error) = fees::read(fee_overrides) {
@@ -47,7 +46,7 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
 
 /// Whether the file at `path` can be read and parsed.
 ///
-/// With `Shape::Directory`, `path` is a file inside a directory of exits, and must be a signed exit. With `Shape::File`, any JSON will do.
+/// `path` is always a file. It must hold a signed exit if it comes from a directory (`Shape::Directory`), and any JSON otherwise.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {

@@ -36,8 +36,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// The lock and the ledger have their configured paths. Every other file gets its default path beside one of them, even if a flag has
-    /// moved it.
+    /// The lock and the ledger are at their configured paths. Every other path is in the directory of the lock or of the ledger. Flags that
+    /// override such a path are ignored here.
     ///
     /// # Panics
     /// The table lacks the name.

@@ -64,8 +64,9 @@ pub struct NodeFiles<'a> {
     pub passphrase: Option<&'a Passphrase>,
 }
 
-/// Writes one node's directory, which must be missing or empty. The leftovers of a killed attempt are replaced, so two processes must not
-/// write to the same directory at once.
+/// Writes one node's directory, which must be missing or empty.
+///
+/// Replaces any leftover draft. Do not call this for one directory from two processes at once: one would delete the other's draft.
 ///
 /// # Errors
 /// The directory is not free or cannot be created, or the files cannot be written.
@@ -73,7 +74,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// Return value for `publish`'s closure: move the draft into place. `false` aborts.
+/// Returned by `publish`'s closure to have the draft moved into place.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -262,8 +263,8 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // A killed run may have left a draft of this name, because in a container every run has the same process ID.
     let _ = fs::remove_file(&draft);
-    // The new file gets the old file's owner only if that user also owns the directory. Otherwise, in a shared directory, anyone could
-    // plant a file of this name and so read the new content.
+    // Keep the old file's owner only if that user also owns the directory. Without this check, anyone could plant the file in a shared
+    // directory, and would own the new content.
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
@@ -279,7 +280,7 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     }
 }
 
-/// Writes `draft` with the owner of `model`, and renames it to `path`.
+/// Writes the file `draft`, gives it the same owner as the file `model`, and renames it to `path`.
 fn write_and_rename(
     draft: &Path,
     path: &Path,

@@ -64,10 +64,10 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds the `ENDS` file for the new data directory, with any replacement proofs from `old_directory`. The file lists `old_lock`, so that
-/// the node recognises peers that still run that lock.
+/// Builds the new data directory's `ENDS` file, copying from `old_directory` the proofs that locks were replaced. The file lists
+/// `old_lock`, so that the node recognises peers that still run that lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
-    // A read error is ignored, because it must not keep the new key shares from being stored.
+    // Ignore a read error: the new key shares must be stored regardless.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());
     let ends = known.unwrap_or_else(|| Ends::open(LockSummary::of(old_lock), key.clone(), &[]));
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }

@@ -126,7 +126,7 @@ pub enum Error {
         /// The validator.
         key: cluster::GroupKey,
     },
-    /// A validator's signing history is only in a file that cannot be renamed to mark it as imported.
+    /// A signing history must be imported, but its file cannot be renamed. The rename is what marks a file as imported.
     ///
     /// Without the rename, the file would look new at every start. If the ledger were lost, the node would silently rebuild it from this
     /// outdated file. So the file is not imported at all.

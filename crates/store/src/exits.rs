@@ -179,7 +179,7 @@ impl ExitStore {
     /// This release can cancel all exits of a validator with one file. Release 0.3.0 needs one file per exit.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // An error is ignored, because this release does not need the file. The next call retries the write.
+            // Ignore an error: only older releases need this note, and the next call retries.
             let _ = self.note_dropped(key, epoch);
         }
     }
@@ -203,8 +203,8 @@ impl ExitStore {
         self.write(key, exit)
     }
 
-    /// Moves the files that record cancelled ("dropped") exits into `successor`, the store of the new key shares. These notes are about
-    /// validators, so they stay valid when the key shares change.
+    /// Moves the notes about dropped exits to `successor`, the new key shares' store. A note applies to a validator, so it outlives the key
+    /// shares.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         for note in self.notes() {
             let path = successor.notes_directory().join(note.file_name());
@@ -265,7 +265,7 @@ pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Resu
     let (old_exits, new_exits) = (ExitStore::complete(old), ExitStore::complete(new));
     ExitStore::partial(old).require_readable()?;
     old_exits.require_readable()?;
-    // The cancellations go first, so that a crash cannot leave an exit without its cancellation.
+    // Copy the cancellations before the exits, so that a crash cannot revive a cancelled exit.
     for note in old_exits.notes() {
         write(&new_exits.notes_directory().join(note.file_name()), &[])?;
     }
@@ -275,8 +275,8 @@ pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Resu
     Ok(())
 }
 
-/// Writes a file durably, creating its directory if necessary. The file and a new directory are chowned to the data directory's owner, in
-/// case this command runs as root.
+/// Writes a file durably, creating its directory if necessary. Whatever is created gets the owner of its parent directory, in case this
+/// runs as root.
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     make_directory(path.parent().unwrap_or(path))?;
     directory::replace_file(path, bytes, 0o600)?;
@@ -290,7 +290,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
     }
     fs::create_dir_all(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })?;
     directory::give_to_owner_of_parent(path);
-    // For `exits`, `Path::parent` gives an empty path, which cannot be opened. This gives `.`.
+    // Not `Path::parent`: for a bare name it returns an empty path, which cannot be opened.
     let parent = path.with_file_name(".");
     directory::sync_directory(&parent)
 }

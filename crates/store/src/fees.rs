@@ -4,14 +4,13 @@
 //! |---|---|
 //! | this one | the registrations that the operators have signed since the cluster was made |
 //! | `registrations` | the registrations in the cluster lock, and the newer ones that are in effect |
-//! | [`former`] | until when the node accepts a former fee recipient |
+//! | [`former`] | how long a former fee recipient is still accepted |
 //! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
 //!
 //! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
 //!
 //! To change a validator's fees, the operators jointly sign a new registration. The newest registration replaces the registration in the
-//! cluster lock. A registration with a future timestamp is ignored until that time. Otherwise it would stay the newest, and block every
-//! correction until then.
+//! cluster lock. A future-dated registration is ignored until its timestamp, so that it cannot override corrections made in the meantime.
 //!
 //! The file of these newer registrations has Charon's format and name, and both programs read and write it.
 
@@ -100,8 +99,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// Drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead, then adds the new ones. Each validator keeps only its newest
-/// past registration and its newest future one.
+/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead; new ones may have any date. Then keeps two per validator:
+/// the newest that is due, and the newest that is not yet.
 ///
 /// # Errors
 /// The file cannot be read or written.

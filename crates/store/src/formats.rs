@@ -179,8 +179,8 @@ impl Format {
             return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // Strip the Beacon API's `{"data": ...}` wrapper. An unwrapped signing history also has a `data` field, but has other fields beside
-        // it.
+        // Unwrap `data`, `exit` or `signed_exit_message`. In a signing history, `data` is a wrapper only if it is the sole field, because
+        // EIP-3076 has a `data` field of its own.
         let is_bare_history = self == Format::HISTORY && fields.len() != 1;
         let wrapped = if is_bare_history { None } else { fields.get("data") };
         match wrapped.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
@@ -220,12 +220,12 @@ impl Format {
 
 /// Explains why no documents were found in a file, if the file looks like a JSON list. Returns `None` for any other file.
 fn list_error(file: &[u8]) -> Option<String> {
-    let Err(error) = cluster::text::from_json::<Vec<IgnoredAny>>(file) else {
-        // The list is valid JSON, so the problem must be its content.
-        return Some("its list is empty, or has an entry that is no document".to_owned());
-    };
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");
-    if begins_like_list { Some(error.to_string()) } else { None }
+    match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
+        Ok(_) => Some("its list is empty, or has an entry that is no document".to_owned()),
+        Err(error) if begins_like_list => Some(error.to_string()),
+        Err(_) => None,
+    }
 }
 
 /// Returns the offset at which the first JSON object or list begins in the text. The object or list may be wrapped in quotes.

@@ -46,8 +46,7 @@ impl LedgerControl {
     ///
     /// # Errors
     /// - An earlier ceremony has already set the shares' expiry.
-    /// - No node answers, and the ledger file cannot be used instead. The file is used only if `is_node_stopped` is true and `clock` is
-    ///   set.
+    /// - No node answers. (With `is_node_stopped` and a `clock`, the ledger file is read instead.)
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -136,11 +135,11 @@ impl LedgerControl {
         }
         let ledger_error = |cause| Error::LedgerRules { path: self.data.ledger().to_owned(), cause };
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
-        // The file could be a copy of a ledger whose node still runs elsewhere. Some commands are unsafe on a copy.
+        // This file might be only a copy of the ledger, while the node runs elsewhere.
         let is_unsafe_on_copy = match command {
-            // This ledger might be a copy, and the original might have recorded later signatures.
+            // A copy lacks later signatures.
             Command::SignedUpTo => true,
-            // A promise stored in a copy of the ledger would not stop the node from signing after `last_epoch`.
+            // A new promise in a copy would not stop the node from signing. An equal or earlier promise is already binding.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);

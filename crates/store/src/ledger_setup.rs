@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
-//! assumed. A declaration with no network and no validators ([`directory::empty_history`]) says that the validators which the ledger lacks
-//! have never signed.
+//! assumed. A declaration with no network and no validators ([`directory::empty_history`]) means: any validator that is not yet in the
+//! ledger has never signed.
 //!
 //! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A node
 //! with neither a ledger nor a declaration does not start, because a deleted ledger must never look like a new ledger. For the same reason,
@@ -78,7 +78,8 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 
 /// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
 ///
-/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root in the files is assumed to be right.
+/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root is taken from the ledger, or else from the declared
+/// history.
 ///
 /// # Errors
 /// The errors of [`open_ledger`]. But here it is no error if another process uses the ledger.
@@ -153,8 +154,8 @@ pub struct ImportOutcome {
 /// key of a share.
 ///
 /// A crash must not leave a ledger that has a validator but lacks its history. So the history of new validators is first written to a file,
-/// the *declaration*. That file is imported when every validator has a history. Until then, an existing ledger imports only the validators
-/// that it already has.
+/// the *declaration*. The declaration is imported once it covers all new validators. Until then, only the histories of validators already
+/// in the ledger are imported.
 ///
 /// # Errors
 /// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
@@ -165,12 +166,12 @@ pub fn import(
     strategy: Strategy,
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
-    // A trial on a ledger in memory rejects a bad history before anything is written.
-    let trial_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
+    // A dry run on a ledger in memory rejects a bad history before anything is written.
+    let dry_run_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
     let ledger_exists = exists(path)?;
-    let unknown = unknown_validators(path, owner)?;
+    let new_validators = unknown_validators(path, owner)?;
     let earlier_histories = usable_declared_histories(data, owner)?;
-    let has_nothing_to_declare = unknown.is_empty() && earlier_histories.is_empty();
+    let has_nothing_to_declare = new_validators.is_empty() && earlier_histories.is_empty();
     if has_nothing_to_declare {
         let imported = with_ledger_path(path, open(path, owner)?.import(history, strategy))?;
         return Ok(ImportOutcome { imported, missing: Vec::new() });
@@ -181,52 +182,55 @@ pub fn import(
             reduce_to_watermarks(owner, history).map_err(|error| rules_error(path, error))?
         }
     };
-    let missing = write_declaration(data, to_declare, earlier_histories, unknown, ledger_exists)?;
-    let imported = if missing.is_empty() {
+    let still_without_history =
+        write_declaration(data, to_declare, earlier_histories, new_validators, ledger_exists)?;
+    let imported = if still_without_history.is_empty() {
         import_for_all_validators(data, owner, history, strategy)?
     } else if ledger_exists {
-        import_for_known_validators(path, history, strategy, trial_report)?
+        import_for_known_validators(path, history, strategy, dry_run_report)?
     } else {
-        // The ledger cannot be created yet, so return the report of the dry-run import.
-        trial_report
+        // The ledger cannot be created yet, so return the report of the dry run.
+        dry_run_report
     };
-    Ok(ImportOutcome { imported, missing })
+    Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Writes `to_declare` to the declaration file. Returns the `unknown` validators that still have no history.
+/// Writes `to_declare` to the declaration file. `new_validators` lists the validators that the ledger lacks. Returns those that still have
+/// no history.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,
     earlier_histories: Vec<Interchange>,
-    unknown: Vec<GroupKey>,
+    new_validators: Vec<GroupKey>,
     ledger_exists: bool,
 ) -> Result<Vec<GroupKey>, Error> {
     if ledger_exists {
-        // Declare only the validators that the ledger lacks. A declaration for the other validators would go stale, and would be imported
-        // if the ledger were ever lost.
-        let unknown_keys: BTreeSet<_> = unknown.iter().map(|key| key.0).collect();
-        to_declare.data.retain(|validator| unknown_keys.contains(&validator.pubkey));
+        // Declare only the validators that the ledger lacks. Otherwise, if the ledger were lost, it would be rebuilt from an outdated
+        // history of the other validators.
+        let new_keys: BTreeSet<_> = new_validators.iter().map(|key| key.0).collect();
+        to_declare.data.retain(|validator| new_keys.contains(&validator.pubkey));
     }
     // The write replaces the existing declaration file, so merge in that file's content.
     let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(data.ledger(), error))?;
     let listed_keys = merged.keys();
-    let missing: Vec<GroupKey> = unknown.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
+    let still_without_history: Vec<GroupKey> =
+        new_validators.into_iter().filter(|key| !listed_keys.contains(&key.0)).collect();
     if !listed_keys.is_empty() {
         declaration::write(data, &merged)?;
     }
-    Ok(missing)
+    Ok(still_without_history)
 }
 
-/// Reads the history files that await import. Skips files that cannot be renamed after import: such a file would be imported again,
-/// outdated, if the ledger were lost.
+/// Reads the history files that await import. Skips a file that cannot be renamed to mark it as imported. Otherwise a lost ledger would be
+/// rebuilt from that outdated file.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
     Ok(declarations.into_iter().map(|declaration| declaration.history).collect())
 }
 
-/// Finishes an import once every validator of the cluster has a history. Creates the ledger if it is missing.
+/// Imports `history`, and creates the ledger if it is missing. The caller has checked that every validator has a history.
 fn import_for_all_validators(
     data: &DataDirectory,
     owner: &Owner,
@@ -237,7 +241,7 @@ fn import_for_all_validators(
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
-    // First import the declared file, for the validators that the ledger lacks. Then import `history`, for the rest.
+    // First add the missing validators from the declared history file, then import `history`.
     let (mut ledger, declared_report) = open_and_import_declared(data, owner)?;
     let mut report = with_ledger_path(data.ledger(), ledger.import(history, strategy))?;
     report.conflicts.extend(declared_report.conflicts);
@@ -251,6 +255,7 @@ fn import_for_known_validators(
     strategy: Strategy,
     mut report: Imported,
 ) -> Result<Imported, Error> {
+    // `open_unowned` registers no validators, and `import` skips unknown ones.
     let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
     let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
     // A conflict is listed only once.
@@ -261,7 +266,8 @@ fn import_for_known_validators(
 
 /// Returns the history that awaits import, merged from all files, and the path of one of them.
 ///
-/// Exception: an empty history is returned unmerged. It declares that the validators which the ledger lacks have never signed.
+/// Exception: if one file is an empty history, only that file is returned. An empty history means: any validator not yet in the ledger has
+/// never signed.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -269,7 +275,7 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // Skip a file that cannot be renamed after import. It would be imported again if the ledger were lost, and by then be outdated.
+        // Skip a file that cannot be marked as imported. After a loss of the ledger, its outdated history would be imported again.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
@@ -369,8 +375,7 @@ fn open_and_import_declared(
     for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        // A file that cannot be marked is imported again at every start. Its import is not logged, because the message would repeat each
-        // time.
+        // A file that cannot be marked as imported is imported again at every start, so do not log it.
         if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();

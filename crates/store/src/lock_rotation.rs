@@ -101,8 +101,8 @@ impl NodePaths {
         if self.data.ledger().is_symlink() || is_mount_point(self.data.ledger()) {
             return Err(self.ledger_is_symlink_or_mount_point());
         }
-        // A lock rotation writes its keystores directly into this directory, where they would hide any keystores in subdirectories. So
-        // the directory must already have Phalanx's own layout: files named `keystore-*` that state their public key.
+        // A rotation writes keystores at the top level, and the loader then ignores subdirectories. So the directory must already have
+        // Phalanx's own layout: files named `keystore-*` that state their public key.
         let has_phalanx_layout = |(path, public_key): (&Path, Option<PublicKeyBytes>)| {
             let has_usual_name =
                 path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"keystore-"));
@@ -245,7 +245,7 @@ impl LockRotation {
         remove_directory(&renamed)
     }
 
-    /// Finishes a removal that a crash has interrupted. The leftover directory may have a journal with key shares.
+    /// Finishes deleting a change's directory after a crash. It might still hold a journal with key shares.
     pub fn clear_leftovers(&self) {
         // If this fails, the next start tries again.
         let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
@@ -271,8 +271,8 @@ impl LockRotation {
         Ok(kept)
     }
 
-    /// A switch archives the next lock if the key shares of `present` seem to have been replaced. This function undoes that. Call it when
-    /// the operator declares that replacement void. Returns whether there was such a lock.
+    /// Restores the next lock that was archived because the key shares of `present` seemed replaced. Call this when the operator declares
+    /// that the shares were not replaced after all. Returns whether a lock was restored.
     ///
     /// The archived lock adds validators, and may have this node's only copy of their key shares.
     ///
@@ -344,7 +344,7 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     }
     let shares = own_shares(lock, node);
     let archive_directory = archive(&paths.data, lock)?;
-    // Shares without a last epoch are never deleted automatically.
+    // Pass no last epoch, so that the archive is never deleted automatically.
     let last_epoch = None;
     former::archive_keystores(&paths.keystores, &shares, &archive_directory, last_epoch)
 }

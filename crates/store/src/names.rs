@@ -147,13 +147,13 @@ table! {
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands do not tell who has exit files";
     /// The secret key that decrypts the partial exit signatures which other operators send as files. Exists only if this operator has
-    /// requested such files. Only the command that combines them reads it.
+    /// requested such files. Only the command that combines the signatures reads this key.
     pub EXIT_FILES_KEY = "exit-files-key":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
-    /// For each former fee recipient, until when the node accepts blocks that pay it.
+    /// The time until which the node accepts blocks that pay each former fee recipient.
     pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may refuse blocks shortly after a change of fee recipients";
@@ -180,13 +180,12 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory of deposit files without the completed deposits, if any are completed. The operator must deposit from here, because the
-/// files beside the lock would deposit twice.
+/// The directory of the deposits still to be made. Exists only once some deposits are done; the original files would repeat those.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
 
-/// The directory with all that `phalanx up` needs until the keys are made.
+/// The working directory of `phalanx up`, used until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
 
 /// The saved state of the operator who starts a new cluster and invites the others. The file holds the invitations and this operator's

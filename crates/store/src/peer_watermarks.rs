@@ -125,11 +125,12 @@ impl WatermarkFile {
     pub(crate) fn write(&self, memory: &PeerMemory) -> Result<(), Error> {
         let json = serde_json::to_vec(&self.to_file_content(memory)).expect("marks always make JSON");
         let draft = self.path.with_file_name(names::PEER_WATERMARKS_DRAFT);
-        let write = || {
+        let replace_atomically = || {
             fs::write(&draft, &json)?;
             fs::rename(&draft, &self.path)
         };
-        write().or_else(|cause| crate::directory::overwrite_instead(&self.path, &json, cause))
+        // If the file cannot be replaced, overwrite it in place.
+        replace_atomically().or_else(|cause| crate::directory::overwrite_instead(&self.path, &json, cause))
     }
 
     /// Converts the watermarks to the form in which the file stores them.

@@ -33,7 +33,7 @@ pub enum Place {
     Ledger,
 }
 
-/// Whether a name is that of a directory.
+/// Whether an entry is a file or a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// One file.
@@ -55,7 +55,7 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. A number in a variant is the first backup format that has the file.
+/// What a backup and a restore do with a file. A variant's field is the backup format version that added the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.

@@ -134,10 +134,10 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Appends each queued set of proofs to its file, as one line, until the store is dropped. A line is skipped if its file would grow beyond
-/// `MAX_BYTES`.
+/// Appends each queued set of proofs to its file, as one line, until the store is dropped. Stops writing to a file at the first line that
+/// would exceed `MAX_BYTES`.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // Skipped lines count towards the file's size too, so nothing more is written once one line does not fit.
+    // The `u64` counts the bytes of all lines, written or skipped.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {

@@ -46,16 +46,16 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether this node and the peer have run different locks for longer than their restarts can explain. If so, one of the two has missed
-    /// a change. That node lacks the new lock's key shares, and receives no suggestions.
+    /// Whether this node and the peer have run different locks for longer than their restarts can explain. If so, one of them has missed a
+    /// change, so it lacks the new key shares and receives no suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
         }
-        // A switch is pending if either node is about to switch to the other's lock. A peer whose release does not report its next lock
-        // gets the benefit of the doubt.
+        // A switch is pending if either node is about to switch to the other's lock. Older releases do not report their next lock; assume
+        // that they will switch.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
-        // `Other` means that no key shares are known to have been replaced, so the locks probably differ only by added validators.
+        // `Other`: the peer runs a different lock, with no sign of new key shares. So the locks probably differ only by added validators.
         let probably_only_adds_validators = self.lock == PeerLock::Other;
         let allowed_slots = if probably_only_adds_validators && is_switch_pending {
             // After validators are added, the nodes restart in turns, which takes several epochs.
@@ -67,18 +67,16 @@ impl Comparison {
     }
 }
 
-/// Whether the cluster still uses a restored node's key shares, or has replaced them. The doppelganger check alone cannot tell: if the
-/// nodes with the replacement shares are down, it sees no attestations.
+/// Whether the cluster still uses a restored node's key shares, or has replaced them. The doppelganger check is not enough: it misses newer
+/// shares whose nodes are down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
     /// for its shares.
     ///
-    /// The doppelganger check treats a silent epoch as safe only in this state. Otherwise, newer shares might exist on nodes that are just
-    /// offline.
+    /// In any other state, an epoch without attestations proves nothing: nodes with newer shares might just be offline.
     Confirmed,
-    /// The listed operators might know of newer shares. In a one-operator cluster the list is empty, and the operator must confirm the
-    /// shares by hand.
+    /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
     Unconfirmed(Vec<PeerIndex>),
     /// These operators, more than f, report other key shares.
     Replaced(Vec<PeerIndex>),
@@ -148,8 +146,8 @@ pub enum Lack {
 /// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Keep the old shares: some operators have not shown that their new shares work and are backed up. Maps each missing proof to those
-    /// operators.
+    /// Keep the old shares: some operators have not shown that their new shares work and are backed up. Maps each missing proof to the
+    /// operators that lack it.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
     /// Keep the old shares until this epoch begins.
     WaitUntil(Epoch),
@@ -158,8 +156,7 @@ pub enum Retention {
 }
 
 impl Holder {
-    /// Old key shares may be deleted only if this operator's node runs the present lock, has a backup, and can sign. Returns the first
-    /// unmet condition.
+    /// Returns what this holder still lacks before the old shares can be deleted: the present lock, a backup, or the ability to sign.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);

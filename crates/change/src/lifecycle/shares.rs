@@ -48,7 +48,7 @@ pub enum Remedy {
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
-    /// Resolve an expiry of the key shares that no running ceremony explains. There are two cases:
+    /// The key shares are set to expire, but no ceremony is running. The operator must do one of these:
     ///
     /// - If `phalanx edit` has made a new lock, start a second node with that lock.
     /// - If no new lock exists, cancel the expiry in the ledger, so that the present shares keep signing.
@@ -90,8 +90,8 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // New key shares provably exist, but this node cannot use them yet. A node that is still in the ceremony has its shares and lacks
-        // only the new lock.
+        // The cluster has new key shares, but this node cannot use them yet. If it is still in the ceremony, it has the new shares and
+        // needs only the new lock.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);

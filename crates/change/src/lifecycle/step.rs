@@ -16,8 +16,8 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// When the next step is due even if no input changes.
     pub wake: Option<Time>,
-    /// Whether newer key shares might have replaced the restored ones. While this is true, epochs without attestations do not count towards
-    /// the doppelganger check, because the nodes with the newer shares could be down.
+    /// Whether newer key shares might have replaced the restored ones. While true, the doppelganger check does not count silent epochs:
+    /// silence might only mean that the nodes with the newer shares are down.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -35,7 +35,7 @@ pub enum Action {
     /// blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
     /// Tell the engine which peers might know of newer key shares. Attestations from these peers do not prove that restored shares are
-    /// valid. Sent once per change.
+    /// valid. Sent whenever the set changes.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
@@ -55,7 +55,7 @@ pub enum Action {
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse everything after this epoch. This action is sent when the epoch changes, and is not retried.
+    /// Make the ledger refuse everything after this epoch. Sent once for each new value, and not retried.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),

@@ -23,15 +23,15 @@ pub struct Plan {
 /// One durable change of a node's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Archive the next lock's directory without switching to that lock.
+    /// Move the next lock's directory to the archive. The node does not switch to it.
     ArchiveNextLock,
     /// Decide which pending exits survive the switch.
     ///
-    /// Before the switch, the node signs each pending exit again with its new key shares. Such a copy is kept if `are_carried` is true and
-    /// the original exit is still pending. All other copies are deleted.
+    /// Before the switch, the node re-signs each pending exit with its new shares. Keep a re-signed exit only if `are_carried` is true and
+    /// the original is still pending.
     SelectExits {
-        /// Whether pending exits are carried over to the new key shares. They are not if the new lock has a lower threshold, because fewer
-        /// operators could then complete them.
+        /// Whether pending exits are carried over to the new key shares. False if the new threshold is lower, because fewer operators would
+        /// then be enough to complete the exits.
         are_carried: bool,
     },
     /// Record on disk that the switch must be finished before the node runs.
@@ -74,8 +74,8 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // A lock that only adds validators keeps the present key shares. Archive such a lock if the shares were replaced meanwhile, because
-        // the ledger would refuse to open with it.
+        // A lock that only adds validators keeps the present key shares. If those shares have since been replaced, the next lock is
+        // obsolete: archive it instead of switching.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![ArchiveNextLock];
@@ -89,8 +89,7 @@ impl Plan {
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // Add this node's report that the old lock was replaced; a crash might have prevented it earlier. A recovered lock gets no such
-        // report, because it might be several changes ahead of the old lock.
+        // Add our report that the old lock was replaced, in case we crashed before signing one. Not after a recovery, which can skip locks.
         let add_own_report = !self.is_recovered;
         operations.push(StoreReplacementProofs { add_own_report });
         // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.

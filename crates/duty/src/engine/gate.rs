@@ -22,7 +22,7 @@ use crate::{Duty, DutyKind, Notice, Output, Reason, Signed};
 enum RequestVerdict {
     /// The request goes to the ledger, which decides.
     Open,
-    /// The request waits, and is checked again when the reason may be gone.
+    /// The request waits, and is checked again whenever the reason could have changed.
     Wait(Reason),
     /// The request is refused for these validators, for the rest of this duty.
     Closed(Vec<(GroupKey, Refusal)>),
@@ -56,7 +56,7 @@ impl Engine {
 
     /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
     ///
-    /// Setting `has_withheld` makes the engine retry the waiting requests once the node may sign again.
+    /// If the request has to wait until the node can sign again, sets `has_withheld`, so that the engine retries then.
     fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
@@ -76,7 +76,7 @@ impl Engine {
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
-        // In all other cases the node must stay silent for whole epochs while the doppelganger check watches, so refuse this duty.
+        // Without a restore, the doppelganger check lasts for whole epochs, longer than this duty can wait. Refuse the duty.
         RequestVerdict::Closed(
             items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
         )
@@ -108,8 +108,8 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
     /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
     ///
-    /// The check is needed because a quorum can decide a source that this node never checked. If threshold <= quorum, the check is skipped:
-    /// the nodes that decided can sign without us.
+    /// A quorum can decide a source that this node never checked. Refusing helps only if threshold > quorum; otherwise that quorum can sign
+    /// without us.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -179,7 +179,7 @@ impl Engine {
         key: &GroupKey,
         signing_root: Root,
     ) -> Result<(), Reason> {
-        // Some unslashable messages are held back during a doppelganger check or after a slashing. Slashable messages are checked below.
+        // A doppelganger check or a slashing also blocks some unslashable kinds, so test this before the early return.
         if let Some(reason) = self.holds_back(duty.kind) {
             return Err(reason);
         }

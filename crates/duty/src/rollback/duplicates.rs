@@ -28,8 +28,7 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The peer echoes the timestamp of our last reply in each query, which proves that it ran at that time. These are the first and the
-    /// last echoed timestamps.
+    /// The first and last of our reply timestamps that this process has echoed. It was provably running between them.
     running_span: Option<(Time, Time)>,
 }
 
@@ -64,8 +63,8 @@ impl DuplicateDetector {
         });
     }
 
-    /// Returns the oldest other process of the peer that runs at the same time as the process `id`.
-    pub(crate) fn other_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
+    /// Of the peer's other processes that run at the same time as `id`, returns the oldest.
+    pub(crate) fn other_process_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
         let processes = self.processes_by_peer.get(&peer)?;
         let this = processes.iter().find(|known| known.id == *id)?;
         let runs_concurrently =
@@ -74,12 +73,12 @@ impl DuplicateDetector {
         processes.iter().filter(runs_concurrently).map(|other| other.id).min()
     }
 
-    /// Returns the peers that run twice, each with two of its processes, the older one first.
+    /// Returns each peer that has two running processes, with their IDs as (older, newer). IDs sort by start time.
     pub(crate) fn found(&self, now: Time) -> BTreeMap<PeerIndex, (InstanceId, InstanceId)> {
         let mut found = BTreeMap::new();
         for (&peer, processes) in &self.processes_by_peer {
             for process in processes.iter().filter(|process| self.is_running(process, now)) {
-                if let Some(other) = self.other_of(peer, &process.id, now)
+                if let Some(other) = self.other_process_of(peer, &process.id, now)
                     && other < process.id
                 {
                     found.insert(peer, (other, process.id));
@@ -156,7 +155,7 @@ mod tests {
         fn speaks(&mut self, duplicates: &mut DuplicateDetector, now: i64) -> Option<InstanceId> {
             duplicates.note_query(PEER, &self.query(), Time(now));
             self.echo = Some(Time(now));
-            duplicates.other_of(PEER, &self.id, Time(now))
+            duplicates.other_process_of(PEER, &self.id, Time(now))
         }
     }
 

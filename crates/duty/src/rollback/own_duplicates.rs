@@ -30,8 +30,8 @@ pub(crate) struct OwnDuplicates {
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer that has just
-    /// restarted has forgotten the older process, although that process may still run.
+    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. Reports can stop
+    /// merely because a peer restarted, while the older process is still running.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -70,8 +70,8 @@ impl OwnDuplicates {
         // Up to `self.faults` peers may lie, so it takes one more report than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // If an older process runs, this one must not sign. A restarting peer sends no reports for up to a slot. So stay silent until
-            // one slot after the latest report.
+            // This process must not sign while an older one runs. Stay silent for one slot after the latest report: a shorter gap may only
+            // mean that a reporting peer is restarting.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

@@ -4,16 +4,16 @@
 //! an old copy. A starting node therefore asks each peer: "What are my highest signatures that you have seen?" The answer is the peer's
 //! *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or below a floor.
 //!
-//! A claim may be false. So a single peer can raise the floors of the target epoch and the block slot only up to what an earlier process
-//! can have signed. Such a lie costs at most the duties of the epoch in which the node started. Raising a floor beyond that limit takes the
-//! claims of f + 1 peers, at least one of which is honest.
+//! A claim may be false. So one peer's claim can raise the target and slot floors no higher than an earlier process could have signed. A
+//! false claim then costs at most the duties of the epoch in which the node started. A higher floor takes the claims of f + 1 peers, at
+//! least one of which is honest.
 //!
 //! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
 //! attestations until the chain finalizes that epoch.
 //!
 //! A signature can be *lost*: missing from both the ledger and the claims. A lost signature is older than this process. If an honest peer
-//! has received all our messages since time T, a lost signature is also older than T. [`FormerSignatures`] converts the earlier of the two
-//! times to an epoch and a slot, and the node signs only later ones.
+//! has received all our messages since time T, a lost signature is also older than T. [`FormerSignatures`] converts the earlier of T and
+//! this process's start to an epoch and a slot, and the node signs only later ones.
 
 mod clearance;
 mod floor_write;
@@ -62,14 +62,14 @@ pub(crate) struct Trust {
     linked_since: BTreeMap<PeerIndex, Time>,
     /// The peers' claims include every signature that this node made after this time. The claims are stored, so this stays true if a peer
     /// restarts or changes its reply.
-    covered_since: Option<Time>,
-    /// When this node's earlier processes ended, at the latest. This time caps a single peer's claim. It stays `None` until the peers
-    /// confirm our clock, since a slow clock would set the cap too low.
+    peers_vouched_since: Option<Time>,
+    /// The latest time at which this node's earlier processes can have ended. A lone peer's report of a later signature is capped to it.
+    /// `None` until the peers confirm our clock, since a slow clock would set the cap too low.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
     /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. The claim could be a lie, so it is not stored.
-    /// But if true, the ledger lacks an attestation, so the peers' replies are not enough to trust the ledger.
+    /// It could also be honest, so the peers' replies alone cannot make the ledger trusted.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -97,7 +97,7 @@ impl Trust {
             claims: BTreeMap::new(),
             recording_since: BTreeMap::new(),
             linked_since: BTreeMap::new(),
-            covered_since: None,
+            peers_vouched_since: None,
             earlier_processes_ended_by: None,
             unsupported: BTreeSet::new(),
             is_disputed: false,
@@ -153,8 +153,7 @@ impl Trust {
         }
     }
 
-    /// Stores the time since which the peer has received all of this node's messages. Pass `None` if the peer's version does not report
-    /// that time.
+    /// Stores since when the peer has missed none of this node's messages. `None` if the peer's release does not report that.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -180,12 +179,12 @@ impl Trust {
 
     /// Notes that another process of this node was possibly signing up to this moment.
     pub(crate) fn note_other_process(&mut self) {
-        // Clearing the field makes the next `take_floors` set it to the current time.
+        // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. Signatures
-    /// from another process might be missing from the ledger. If the claim has any, schedules a raise of the ledger's floors.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
+    /// claim shows signatures that this process did not send, schedules a raise of the floors, because the ledger might lack them.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
     /// capped, which shows that it was false.
@@ -241,7 +240,7 @@ impl Trust {
     /// Forgets which signatures the peers claim to have seen, and which period these claims cover. The next queries ask every peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
-        self.covered_since = None;
+        self.peers_vouched_since = None;
     }
 
     /// Distrusts the ledger again, and restarts the check as if the node had started now.
@@ -266,8 +265,9 @@ impl Trust {
         if self.is_trusted() {
             return None;
         }
-        self.covered_since = earliest(self.covered_since, self.claims_complete_since(now, window));
-        // The ledger and the peers' claims might lack signatures from before `known_since`.
+        self.peers_vouched_since =
+            earliest(self.peers_vouched_since, self.claims_complete_since(now, window));
+        // Every signature since `known_since` is known. Until there is such a time, the wait for older ones cannot start, so reset it.
         let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
@@ -277,7 +277,7 @@ impl Trust {
         if !is_wait_over {
             return None;
         }
-        let have_peers_vouched = self.covered_since.is_some();
+        let have_peers_vouched = self.peers_vouched_since.is_some();
         let reason = if have_peers_vouched {
             TrustReason::Peers(self.answered().collect())
         } else {
@@ -288,7 +288,7 @@ impl Trust {
     }
 
     /// Forbids signing in the slots and epochs up to `lost_until`, because the ledger might lack signatures from that time. Returns whether
-    /// the wait of two epochs after `lost_until` is over.
+    /// two epochs have passed since `lost_until`. By then, the duties of that time have expired.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -303,14 +303,14 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // The rollback might have erased an attestation of the previous epoch or later. The chain still accepts those epochs, so the ledger
-        // needs a floor.
+        // After the wait, a floor is needed only if a lost attestation could be for the previous epoch or later, which the chain still
+        // accepts.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // An unconfirmed clock could give a wrong floor, so block all signing until it is confirmed.
+        // An unconfirmed clock could give a wrong floor. `None` blocks all signing.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -320,16 +320,15 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns a time such that every signature this node made after it is in the ledger or in a peer's claim. `None` if no such time is
-    /// known.
+    /// Returns the time since which all of this node's signatures are known, from the ledger or from a peer's claim.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        // The peers' claims include every signature since `covered_since`, unless a claim is disputed.
-        let reported_since = if self.is_disputed { None } else { self.covered_since };
+        // The peers' claims include every signature since `peers_vouched_since`, unless a claim is disputed.
+        let reported_since = if self.is_disputed { None } else { self.peers_vouched_since };
         // The ledger has every signature made after the previous process ended. That end time is known only once the clock is confirmed.
         let previous_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
         earliest(reported_since, previous_end)
@@ -344,8 +343,8 @@ impl Trust {
         }
     }
 
-    /// Returns a time such that the peers' claims include every signature this node made after it. Returns `None` while too few peers have
-    /// replied, or during the short grace period for the remaining peers.
+    /// Returns the time since which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
+    /// or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -353,12 +352,12 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // The claims are complete once one honest peer receives all our messages, or once every peer records them. Take the earlier time.
+        // The claims cover everything since an honest peer began to get all our messages, or since all peers began recording, whichever is
+        // earlier.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns a time T such that an honest peer has seen everything that this node signed since T. f + 1 peers must claim this, so that
-    /// one of them is honest.
+    /// Returns the earliest time since which f + 1 peers, so at least one honest peer, claim to have seen all our signatures.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -366,8 +365,7 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns when the last peer began to record our signatures, or `None` if any peer's start is unknown. After that time, every honest
-    /// peer has recorded each signature that it received.
+    /// Returns the time since which every peer has been recording our signatures, or `None` if that is unknown for any peer.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -377,17 +375,17 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the latest time at which this node's previous process could still have been running, or `None` if not known yet. This can be
-    /// later than `assumed_process_end`, because the clock could have been slow at startup.
+    /// Returns a time by which the previous process had surely ended, once known. If the clock was behind at startup, that can be later
+    /// than `assumed_process_end`.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        // Two epochs after `assumed_end`, the previous process's duties have expired, so `assumed_end` need not be corrected.
+        // After two epochs, a slow clock at startup no longer matters: the previous process's duties have expired.
         let have_duties_expired = now >= after(assumed_end, 2 * window.epoch_ns());
         if have_duties_expired {
             return Some(assumed_end);
         }
-        // Times read before the clock was confirmed might be too early. So assume that the previous process ran at least until one slot
-        // before `clock_confirmed_at`.
+        // An unconfirmed clock might have been slow. So take `clock_confirmed_at` minus one slot as the earliest end of the previous
+        // process.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
@@ -395,14 +393,14 @@ impl Trust {
     /// Returns when this node's previous process is assumed to have ended.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
-        let have_enough_peers_replied = self.covered_since.is_some();
+        let have_enough_peers_replied = self.peers_vouched_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
-            // Here, duplicate processes are either tolerated or no peer has reported one. So assume that the previous process ended when
-            // this one began.
+            // Either the cluster tolerates a duplicate process, or enough peers have replied and none saw one. So assume that the previous
+            // process ended at our start.
             return Some(self.began);
         }
-        // Too few peers have replied to confirm that the previous process has ended. Assume that it ran for one epoch after this one began,
-        // and wait a further epoch before relying on that.
+        // Too few peers have replied to confirm that the previous process has ended. Assume that it ended one epoch after this process
+        // began, and wait one more epoch before relying on that.
         if now < after(self.began, 2 * window.epoch_ns()) {
             return None;
         }
@@ -426,14 +424,14 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // All earlier processes had ended by the first call, so record its time even if no write is due.
+        // Earlier processes ended before this method was first called. Record that time before any early return.
         let earlier_processes_ended_by = *self.earlier_processes_ended_by.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
             return None;
         }
         self.floor_write = FloorWrite::UnderWay;
-        // Cap a single peer's claim at the highest message that the earlier processes could have signed.
+        // Cap a single peer's claim at the highest slot and target that the earlier processes could have signed.
         let single_peer_limit = highest_signable_by(earlier_processes_ended_by, window);
         let mut floors = Vec::new();
         for key in validators {
@@ -459,8 +457,8 @@ impl Trust {
     ///
     /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
     ///
-    /// The source always needs f + 1 peers, because a lie costs more: too high a target loses one epoch of attestations, but too high a
-    /// source stops attestations until the chain finalizes that epoch.
+    /// Raising the source always needs f + 1 peers. A false source would stop attestations until that epoch is final; a false target costs
+    /// only one epoch.
     fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -472,7 +470,7 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest claim, capped at `limit`. A value above `limit` is accepted only if f + 1 peers claim at least that much.
+    /// Returns the highest claim. One peer is believed up to `limit`; a higher value needs f + 1 peers.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);
@@ -519,8 +517,8 @@ impl Trust {
 
     /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
     ///
-    /// If the claim is true, the ledger lacks an attestation. That attestation can conflict with new ones only during the rollback check's
-    /// first two epochs. A dispute in those epochs clears `trust_reason`; a later one does not.
+    /// A dispute in the check's first two epochs revokes trust in the ledger, which might lack an attestation. Later, that attestation is
+    /// too old to conflict with new ones.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -528,7 +526,7 @@ impl Trust {
         }
     }
 
-    /// Returns the validators for which a peer's claim is certainly above the ledger, and the peers that claim so.
+    /// Returns the validators for which the ledger certainly lacks a signature that a peer reported, and the peers that reported it.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -559,20 +557,17 @@ impl Trust {
     }
 }
 
-/// Whether a peer claims a higher source, target or slot than `validator.ledger`. That field is the ledger's watermark from before the
-/// floors were raised.
+/// Whether a peer claims a higher source, target or slot than the ledger had before its floors were raised.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
-    let in_ledger = validator.ledger;
-    let highest_of_both = in_ledger.raised_to(*claimed);
-    highest_of_both != in_ledger
+    claimed.exceeds(validator.ledger)
 }
 
 /// Returns the highest epoch and slot that any process of this node can have signed up to the local time `until`.
 fn highest_signable_by(until: Time, window: &Window) -> FormerSignatures {
     // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);
-    // The signature came from an earlier process, whose clock might have been ahead. Allow a twelfth of a slot (1 s on mainnet).
+    // An earlier process's clock might have been ahead. Allow a twelfth of a slot (1 s on mainnet).
     let signer_lead_ns = window.slot_ns() / 12;
     let latest_slot = window.slot_at(after(until, own_lag_ns + signer_lead_ns));
     FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))

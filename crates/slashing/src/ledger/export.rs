@@ -39,8 +39,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         // If an imported history was slashable, a record's source can be below the floor while its target is above, or the reverse.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
-            // A record lies below our floor. An importing client derives its floor from the lowest records, so its floor would be lower
-            // than ours. To prevent that, export only the highest source and target.
+            // Exporting this record would give the importing client a lower floor than ours. Export only the highest source and target
+            // instead.
             let highest = history.watermark().vote.unwrap_or(floor);
             return vec![exported_attestation_at(history, highest)];
         }

@@ -1,5 +1,5 @@
-//! The last epoch of a ledger's key shares. New shares take over after that epoch, which is called the *handover*. The ledger *promises*
-//! the handover by storing the epoch and refusing everything later.
+//! The *handover* is the last epoch of a ledger's key shares. New shares take over after it. The ledger *promises* the handover by storing
+//! the epoch and refusing everything later.
 
 use eth::Epoch;
 
@@ -7,7 +7,7 @@ use crate::history::{History, check_in_range};
 use crate::{Batch, Error, Handover, HandoverChange, Ledger, Store, Watermark};
 
 impl<S: Store> Ledger<S> {
-    /// Returns the epoch after which this ledger refuses to sign because new key shares take over, if it has stored such an epoch.
+    /// Returns the last epoch in which this ledger permits signing, if one is set. New key shares take over after it.
     pub fn handover(&self) -> Option<Handover> {
         self.handover
     }
@@ -43,9 +43,9 @@ impl<S: Store> Ledger<S> {
         Ok(Ok(()))
     }
 
-    /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to begin then. Unlike
-    /// [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. If a lower last epoch is already
-    /// stored, the lower epoch stays in force.
+    /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to sign from the next epoch on.
+    /// Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. If a lower last epoch is
+    /// already stored, the lower epoch stays in force.
     ///
     /// # Errors
     /// The epoch is out of range, or the store fails or has failed before.

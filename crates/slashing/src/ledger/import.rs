@@ -148,8 +148,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Blocks our own records that conflict with an imported one. Repeating a recorded message is normally safe, but this one might have
-    /// been recorded and never signed.
+    /// Forbids signing our recorded messages again if they conflict with an imported record. Such a message may never have been signed, so
+    /// signing it now could be slashable.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -161,8 +161,7 @@ impl Merge {
             }
         }
         for own in to_forbid {
-            // Also keep a copy of our record without its signing root. The two conflict, which stops the ledger from permitting that
-            // message again.
+            // That message must not be signed again. Add a copy without a signing root, which conflicts even with the same message.
             self.keep(Record { signing_root: None, ..own });
         }
     }
@@ -182,7 +181,7 @@ impl Merge {
     /// Adds imported records to the history. The newest `retained` records are kept in full. For the older records, only the floor is
     /// raised, so that the ledger refuses everything at or below them.
     ///
-    /// `ascending` must be sorted, because the first record added to an empty history becomes its floor.
+    /// `ascending` must be sorted, oldest first.
     fn keep_newest(&mut self, ascending: &[Record], retained: usize) {
         let (old, recent) = ascending.split_at(ascending.len().saturating_sub(retained));
         for record in old {

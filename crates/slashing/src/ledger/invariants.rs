@@ -1,8 +1,8 @@
 //! Assertions that run after the ledger is read and before it is written. A failure ends the node, because missing duties is better than
 //! risking a slashing.
 //!
-//! Only a bug in this crate can make an assertion fail. An import may legitimately add any records, even conflicting ones. So no assertion
-//! depends on which records are stored.
+//! Only a bug in this crate can make an assertion fail. The assertions do not depend on which records are stored, because an import can add
+//! conflicting ones.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents:
         let highest = stored.entry(key).or_default();
         *highest = highest.raised_to(mark);
     }
-    let read = histories.iter().map(|(key, history)| (key, history.watermark()));
-    assert!(read.eq(stored), "the watermarks in memory are not those of the store");
+    let in_memory = histories.iter().map(|(key, history)| (key, history.watermark()));
+    assert!(in_memory.eq(stored), "the watermarks in memory are not those of the store");
 }
 
 /// Asserts that a newly permitted message is not slashable together with any retained record.

@@ -30,7 +30,7 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Overwrite a leftover draft. It could hold the only copy of some keys, so use this only to write the same content again.
+    /// Overwrite a leftover draft. Use this only when rewriting the same keys, because the draft might be their only copy.
     Replace,
 }
 
@@ -86,8 +86,8 @@ pub(super) fn publish(
     }
 }
 
-/// Checks that the directory is missing or empty, and is writable. Returns where to put the *draft*, the temporary directory into which the
-/// content is written first.
+/// Checks that the directory is writable, and is missing, empty or left over from a killed run. Returns where to put the *draft*, the
+/// temporary directory into which the content is written first.
 fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
     let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
         Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
@@ -106,6 +106,7 @@ fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace
     if has_files && !has_old_draft {
         return Err(Error::NotEmpty { path: directory.to_owned() });
     }
+    // A sibling draft is renamed over the directory, which must not even contain `lost+found`.
     if file_names.is_empty() && can_be_replaced(directory).map_err(|cause| write_error(directory, cause))? {
         return Ok(DraftPlace::Sibling);
     }

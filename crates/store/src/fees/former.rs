@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
 /// old node's file, and `in_effect` has the registrations that are in effect.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the successor would wrongly
-/// accept the lock's recipient for two epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the successor would take the
+/// lock's recipient for the former one, and accept it for two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

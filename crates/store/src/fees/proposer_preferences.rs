@@ -36,8 +36,7 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The default gas limit that was put into the lock's registrations. `None` if the operators chose a gas limit in the cluster's
-    /// definition.
+    /// The gas limit in the lock's registrations, if it is only a default. `None` if the operators chose it.
     lock_default_gas_limit: Option<u64>,
 }
 
@@ -68,7 +67,7 @@ impl PreferenceStore {
         let verdicts = keys.verify(&entries.iter().map(to_verify).collect::<Vec<_>>());
         let mut preferred = Preferred::default();
         for (entry, _) in entries.iter().zip(verdicts).filter(|(_, is_good)| *is_good) {
-            // This only notes the preferences as published. Nothing is sent.
+            // Despite its name, `publish` sends nothing. It only records the preferences.
             preferred.publish(GroupKey(entry.pubkey), entry.preferences);
         }
         let in_lock = fees::in_lock(lock).into_iter();
@@ -93,8 +92,8 @@ impl PreferenceStore {
 
     /// Returns a validator's registered gas limit, and the limit to request for its blocks.
     ///
-    /// The registered limit is `changed`, or else the lock's. The requested limit is the same, except that the network's `scheduled` limit
-    /// replaces a default value.
+    /// `registered` is the operators' override (`changed`) if there is one, or else the lock's limit. `wanted` equals `registered`, unless
+    /// that is a default value and the network has a `scheduled` limit.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // A limit that equals our default or the lock's default counts as not chosen by the operators.
@@ -103,8 +102,8 @@ impl PreferenceStore {
         GasLimits { registered, wanted }
     }
 
-    /// Call this before sending signed preferences: it records them and returns what to send. For a proposal that already has a record, it
-    /// returns the recorded ones. This function blocks on the disk.
+    /// Records signed preferences, and returns the preferences to send. If a proposal already has recorded preferences, returns those
+    /// instead. Blocks on disk I/O.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,

@@ -137,6 +137,7 @@ impl Membership {
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn verify_registrations(&self) -> Result<(), Error> {
+        // `marker_to_write` is set only while the lock still needs verifying.
         let is_verified_or_skipped = self.marker_to_write.is_none();
         if is_verified_or_skipped {
             return Ok(());

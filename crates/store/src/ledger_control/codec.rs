@@ -29,7 +29,7 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a reply may take: the disk may be slow, and other clients may be served first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A question, and the cluster lock whose ledger it is for.
+/// A request to a ledger. The lock hash says which cluster's ledger is meant.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) lock_hash: Root,

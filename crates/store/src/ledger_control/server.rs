@@ -145,8 +145,8 @@ async fn execute_command(
     reply
 }
 
-/// Returns a refusal if the command could interfere with a ceremony that the node is running. Call this only for commands from another
-/// process. Such a command always belongs to a different ceremony.
+/// Refuses another process's command while the node runs a ceremony of its own. Call this only for commands from another process, which
+/// never belong to the node's own ceremony.
 ///
 /// A ceremony stores an expiry epoch for the key shares in the ledger, but the ledger does not record which ceremony stored it. So a second
 /// ceremony could remove that expiry, or mistake it for its own.

@@ -1,8 +1,8 @@
 //! Finds, reads and writes *declared* signing histories, and marks them as imported. A declared history is an EIP-3076 file that waits in
 //! the data directory until the node imports it into the ledger.
 //!
-//! `create cluster` writes a declared history next to the cluster lock. If that directory is read-only, as a volume of Kubernetes secrets
-//! is, commands write the history next to the ledger instead.
+//! `create cluster` writes a declared history next to the cluster lock. If that directory is read-only (a Kubernetes secret, for example),
+//! the history goes next to the ledger.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -19,8 +19,8 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// The error, if the file cannot be renamed as imported. Such a file must not seed a ledger: after a loss of that ledger, the stale
-    /// file would be imported again.
+    /// Why the file cannot be renamed to mark it as imported. If set, do not create a ledger from the file: it would be imported again,
+    /// outdated, if the ledger were lost.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -51,10 +51,10 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-/// Reads all *declarations*: the files with signing histories that wait for their import into the ledger. `owner` names the ledger's
-/// network and validators, which are filled in where a file omits them.
+/// Reads all *declarations*: the files with signing histories that wait for their import into the ledger. If a file omits the network or
+/// the validators, they are taken from `owner`.
 ///
-/// After its import, a file has to be renamed. So this function also checks whether each file can be renamed.
+/// A file is marked as imported by renaming it, so also checks that it can be renamed.
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
     let declaration = |path: PathBuf| {
         let history = read(&path, owner)?;
@@ -134,7 +134,7 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     // A killed run may have left the trial file.
     remove_trial_file();
 
-    // Test whether the directory allows a rename by creating a file. Ignore errors other than "permission denied" and "read-only": on a
+    // Create a file to test whether the directory would allow a rename. Ignore errors other than "permission denied" and "read-only": on a
     // full disk, creating fails but renaming works.
     let created = fs::File::create_new(&trial).map(drop);
     remove_trial_file();
@@ -144,7 +144,7 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
         return Err(error);
     }
 
-    // A hard link fails with `CrossesDevices` if the file is a mount point. Ignore other errors, because a rename can still work.
+    // Test whether the file can be renamed. A mount point cannot, and linking it fails with `CrossesDevices`. Other errors prove nothing.
     let linked = fs::hard_link(path, &trial);
     remove_trial_file();
     match linked {

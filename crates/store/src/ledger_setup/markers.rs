@@ -1,11 +1,11 @@
 //! Two marker files beside the ledger. Each is written at a node's first start, and makes later starts continue an unfinished safety check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So the first
-//! start begins a check that watches for such attestations. A later start continues the check if the marker exists. It never begins a new
-//! check, which would mistake the cluster's own attestations for another client's.
+//! start begins a check that watches for such attestations. Later starts continue the check while the marker exists, but never begin a new
+//! one: that would mistake the cluster's own attestations for another client's.
 //!
 //! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
-//! the node signs only epochs and slots that are too late for Charon to have signed. The node also ignores `--trust-ledger` until the
+//! the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until the
 //! rollback check has passed.
 
 use std::path::PathBuf;
@@ -25,15 +25,15 @@ use crate::{DataDirectory, Error, directory, names};
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
-    // `wait` is set while the node waits for a check to finish.
+    // `wait` is set during an unfinished doppelganger check.
     let has_unfinished_check = data.node_state().wait.is_some();
     if has_unfinished_check {
         return Ok(true);
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client might still sign if the keys were split, or if the history ends before the current epoch. A history that reaches the
-    // current epoch probably comes from this cluster's old shares, which the check would mistake for a doppelganger.
+    // Keys that were split, or that came with a history, were used by another client that might still run. But a history that reaches the
+    // current epoch is probably this cluster's own, so it does not count.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -51,13 +51,13 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Requests a doppelganger check for the node's first start, by writing the check's marker. Returns whether the marker was written.
+/// The client that signed an imported history might still be running, so this requests a doppelganger check for the node's first start.
+/// Returns whether the check's marker was written.
 ///
-/// Call this before importing a history. `last_target` is the history's highest target epoch. Imported attestations come from another
-/// client, which might still be running.
+/// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///
-/// Requests no check if a node has already run here. Also requests none after a resharing, because the check would mistake the old shares,
-/// which sign until the handover, for another client.
+/// Does nothing if a node has already run here, or after a resharing: the old shares still sign until the handover, and would look like a
+/// doppelganger.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -112,9 +112,8 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     }
 }
 
-/// Whether the history has attestations, all before the current epoch. Such keys were used elsewhere and need a doppelganger check.
-///
-/// A newer attestation probably comes from this cluster's old shares, which the check would mistake for a doppelganger.
+/// Whether the history's last attestation is before the current epoch. If so, the keys were used elsewhere and need a doppelganger check.
+/// An attestation in the current epoch or later is probably this cluster's own.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -128,13 +127,14 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
 /// The files, apart from the ledger, that show that Phalanx has run in a directory.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file that Phalanx has left in this directory. If there is one, the caller must not create an empty ledger: an earlier ledger
-/// might have been lost.
+/// Returns a file that shows that Phalanx has used this directory. If there is one, the caller must not create an empty ledger: an earlier
+/// ledger might have been lost.
 ///
 /// # Errors
 /// The directory cannot be read.
 pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> {
-    first_existing(traces_of_a_node(data).into_iter().chain(declaration::places(data)))
+    let history_files = declaration::places(data);
+    first_existing(traces_of_a_node(data).into_iter().chain(history_files))
 }
 
 /// Returns the paths that would show that a node has run here: the ledger and its companion files. They need not exist.
@@ -167,7 +167,7 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // Write the marker first: an empty history without it would claim that the validators have never signed.
+    // Write the marker before the empty history. Alone, that history would claim that the validators have never signed.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }

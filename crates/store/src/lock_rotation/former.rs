@@ -1,9 +1,8 @@
-//! The keystores of former locks. They stay until every operator's present key shares work and are backed up
-//! (`change::lifecycle::Retention`).
+//! The keystores of former locks. They are deleted once every operator has working, backed-up new shares (`change::lifecycle::Retention`).
 //!
 //! ```text
 //!   former-locks/ID/
-//!     cluster-lock.json, slashing-ledger.sqlite    kept for good; this ledger refuses everything after the shares' last epoch
+//!     cluster-lock.json, slashing-ledger.sqlite    never deleted; this ledger refuses everything after the shares' last epoch
 //!     validator_keys/                              the keystores
 //!     last-epoch                                   the last epoch in which these keystores could sign
 //! ```
@@ -31,8 +30,8 @@ pub struct FormerShares {
 }
 
 impl FormerShares {
-    /// Lists the node's archived keystores. `present` is the hash of the lock that the node runs. An archive of that lock is listed only if
-    /// the operator has left the cluster.
+    /// Lists the node's archived keystores. Skips an archive of the `present` lock, whose shares are still in use, unless the operator has
+    /// left the cluster.
     ///
     /// # Errors
     /// A directory cannot be read.

@@ -128,7 +128,7 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives a next lock that adds validators, but is outdated because the cluster has since replaced its key shares.
+    /// Archives an outdated next lock: it added validators, but the cluster replaced the key shares before this node switched.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -176,7 +176,7 @@ impl Switching<'_> {
         sync_parent(ledger)
     }
 
-    /// Deletes the old key shares' selection proofs, and replaces their partial exits with those of the new shares.
+    /// Deletes the selection proofs and partial exits of the old key shares, and installs the new shares' partial exits.
     fn replace_signatures(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         remove_directory(&data.path(names::SELECTIONS))?;
@@ -184,7 +184,7 @@ impl Switching<'_> {
         let exits = data.path(names::EXITS);
         // `new_exits_dir` exists unless an earlier attempt has already moved it into place.
         if new_exits_dir.exists() {
-            // Move the notes of dropped exits to the next lock's exits directory, because the current one is about to be deleted.
+            // `exits` is about to be deleted, so first move its notes of dropped exits into `new_exits_dir`.
             ExitStore::partial(data).move_notes(&self.lock_rotation.exits())?;
             remove_directory(&exits)?;
             rename_if_there(&new_exits_dir, &exits)?;
@@ -242,8 +242,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     crate::directory::sync_directory(to)
 }
 
-/// Archives each password file in `from` that has no keystore beside it. The operator may have moved that keystore by hand. The switch
-/// deletes `from`, which would destroy the only copy of the password.
+/// Archives the password files in `from` that have no keystore, before the switch deletes `from`. If the operator moved a keystore by hand,
+/// this file is the only copy of its password.
 fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();

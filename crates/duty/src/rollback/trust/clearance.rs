@@ -26,8 +26,7 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// `Above(bound, floor)`: the ledger might have lost signatures up to `bound`, and refuses messages up to `floor`. Signing starts once
-    /// `floor` reaches `bound`.
+    /// Signing is allowed once the ledger's floor (second field) covers the highest signatures it might have lost (first field).
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -59,8 +58,8 @@ impl Clearance {
     }
 }
 
-/// Whether the ledger's stored floor is at least as high as any signature that the ledger may have lost. If `message` is an attestation,
-/// the target epochs are compared. If it is a block, the slots are compared.
+/// Whether the stored floor is at or above every signature that the ledger may have lost. If `message` is an attestation, the target epochs
+/// are compared. If it is a block, the slots are compared.
 fn floor_covers_bound(stored_floor: Watermark, lost_bound: FormerSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {

@@ -15,8 +15,7 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // As in `assumed_process_end`: if no fault is tolerated, the previous process is assumed to run for one more epoch. This node
-        // starts signing one epoch after that.
+        // With f = 0, `assumed_process_end` is one epoch after our start. Signing starts one epoch after that.
         let tolerates_no_fault = self.size.faults == 0;
         let (previous_end, signing_from) = if tolerates_no_fault {
             let assumed_end = after(self.began, epoch_ns);
@@ -26,10 +25,10 @@ impl Trust {
         };
         let first_slot = window.slot_at(signing_from);
 
-        // Sign only above `lost_bound`. Until that is known, assume that the previous process signed everything it could.
+        // `lost_bound` is the highest slot and target that the ledger may have lost. Until it is known, assume the worst.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(previous_end, window));
 
-        // Attestations can be withheld for two epochs after the previous process ended. They all resume at the next epoch boundary.
+        // All attestations resume at the first epoch boundary that is at least two epochs after the previous process ended.
         let all_from = first_epoch_starting_at_or_after(after(previous_end, 2 * epoch_ns), window);
         Some(StartCheck {
             answered: self.count_useful_replies(window),
@@ -41,7 +40,7 @@ impl Trust {
         })
     }
 
-    /// Counts the peers whose unbroken record of our signatures starts at least one epoch before the check.
+    /// Counts the peers that had been recording our signatures without a gap for at least one epoch when the rollback check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

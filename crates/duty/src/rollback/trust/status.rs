@@ -22,7 +22,7 @@ pub enum TrustReason {
 /// What a node waits for while it does not trust its ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have reported this node's signatures, counting only peers connected at least one epoch before the check began.
+    /// How many peers have reported this node's signatures. A peer counts only if its link began at least one epoch before the check.
     pub answered: usize,
     /// How many peers must have answered for the ledger to be trusted.
     pub needed: usize,
