@@ -25,7 +25,7 @@ pub struct Item<'a> {
     pub root: [u8; 32],
     /// The signing root hashed to the curve, if the caller has already computed that point.
     pub hashed: Option<&'a HashedMessage>,
-    /// The partial signatures, in any order. If a share has several partial signatures, the valid signature is used.
+    /// The partial signatures, in any order. A share can appear more than once. Its invalid signatures are skipped.
     pub partials: &'a [PartialSignature],
 }
 

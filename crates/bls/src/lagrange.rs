@@ -112,7 +112,8 @@ impl Quorum {
     /// Picks the `threshold` shares that are cheapest to interpolate. The shares in `available` must be distinct. Returns `None` if there
     /// are too few shares.
     ///
-    /// The search stops at the first subset that costs less than one division. Searching further would cost more than it could save.
+    /// The search stops at the first subset that is cheaper to interpolate than a single division of a point would be. A better subset
+    /// could not repay the search.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {

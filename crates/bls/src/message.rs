@@ -20,7 +20,7 @@ const MIN_KEYS_FOR_TABLE: usize = 20;
 pub struct HashedMessage(pub(crate) blst_p2_affine);
 
 impl HashedMessage {
-    /// Hashes a message, in Ethereum a signing root of 32 bytes.
+    /// Hashes a message to the curve. In Ethereum, the message is a 32-byte signing root.
     pub fn new(message: &[u8]) -> HashedMessage {
         HashedMessage::each([message])[0]
     }
@@ -63,7 +63,8 @@ pub fn sign_each<'a>(pairs: impl IntoIterator<Item = (&'a SecretKey, &'a HashedM
     to_signatures(&points)
 }
 
-/// Converts points to signatures without checks. Each point must be a hashed message times a secret key, and so is not the identity.
+/// Converts points to signatures without checks. Each point must be a hashed message times a secret key. Such a point is never the
+/// identity.
 fn to_signatures(points: &[blst_p2]) -> Vec<Signature> {
     G2::to_affine(points).into_iter().map(|point| Signature(point.into())).collect()
 }

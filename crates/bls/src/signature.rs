@@ -131,8 +131,8 @@ impl fmt::Debug for PartialSignature {
 /// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
 /// same shares.
 ///
-/// `share`'s signature can be interpolated from such a list. If that is cheaper than decoding, this function does so and compares the
-/// encodings. In a cluster of four, this is four times as fast as decoding.
+/// When it is cheaper, this function interpolates the expected signature from the list, and skips decoding if the expected bytes equal the
+/// given bytes. In a cluster of four, this is four times as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

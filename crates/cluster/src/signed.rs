@@ -181,8 +181,8 @@ impl Signed {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
-                // A builder request has no subcommittee, so the seat's `subcommittee` field holds an ID of the builder instead.
-                // `request.data` identifies the builder: it is a host name, or a value agreed with the builder.
+                // A builder request has no subcommittee, so that field holds a builder ID. The ID is derived from the hash of
+                // `request.data`, a host name or a value agreed with the builder.
                 let builder_hash = request.data.root().0;
                 let builder_id: [u8; 8] = std::array::from_fn(|index| builder_hash[index]);
                 SubcommitteeIndex(u64::from_le_bytes(builder_id))

@@ -105,8 +105,8 @@ pub fn detach(name: &CStr) -> io::Result<()> {
         if let Some(descriptor) = number
             && descriptor > libc::STDERR_FILENO
         {
-            // SAFETY: no Rust value owns a descriptor yet. The list includes the one used to read it, which is closed, so closing it again
-            // only fails.
+            // SAFETY: no Rust value owns a descriptor yet. `read_dir`'s own descriptor is listed but already closed; closing it gives a
+            // harmless EBADF.
             unsafe { libc::close(descriptor) };
         }
     }

@@ -3,9 +3,9 @@
 //! The journal is an SQLite file of encrypted entries. Each entry is on disk before the node acts on it, so the entries determine what the
 //! node has sent. The file is removed when the ceremony is over.
 //!
-//! Entries contain parts of new keys, so they are encrypted with AES-256-GCM, using the entry's number as the nonce. The encryption key is
-//! derived from the journal's salt and the node's identity key. Both are on the same disk, so a thief of the disk could decrypt the
-//! journal. If the new keystores have a passphrase, the encryption key therefore depends on that passphrase too.
+//! Entries contain parts of new keys, so they are encrypted with AES-256-GCM, using the entry's number as the nonce. The key is derived
+//! from the journal's salt, the node's identity key and the new keystores' passphrase, if any. Only the passphrase protects against theft
+//! of the disk, which holds the other two.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -124,7 +124,7 @@ impl CeremonyJournal {
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
-            // A missing entry also counts as a failed decryption, so the advice covers both causes.
+            // One error covers both a gap and a failed decryption.
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,

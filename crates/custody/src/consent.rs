@@ -12,7 +12,7 @@ pub struct Consent<M>(Vec<M>);
 impl<M: Clone> Consent<M> {
     /// Declares that the operator has requested and confirmed these messages with a command on this machine.
     ///
-    /// `cargo xtask tidy` allows only the listed commands to call this function. A running node never calls it.
+    /// `cargo xtask tidy` checks the callers against an allowlist of CLI commands. A running node never calls this function.
     pub fn given_by_operator(messages: &[M]) -> Consent<M> {
         Consent(messages.to_vec())
     }
@@ -24,7 +24,7 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Returns consent to re-sign, with the new key shares, each of `exits` that the old share has validly signed.
+    /// Returns consent for the `exits` that the old share has validly signed, so that the new share can sign them again.
     ///
     /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(

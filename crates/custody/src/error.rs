@@ -276,8 +276,7 @@ pub enum Error {
     /// A CLI command has failed to sign a message, for example an exit.
     #[error(transparent)]
     NotSigned(#[from] SignerError),
-    /// The cluster lock does not list this key share for this node. The message tells the operator to remove the share, or to use the lock
-    /// that the share belongs to.
+    /// The cluster lock does not list this key share for this node.
     #[error(
         "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"
     )]

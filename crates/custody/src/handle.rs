@@ -56,7 +56,7 @@ impl CustodyHandle {
                 to_sign.push((reduced, keys));
                 destinations.push((signing_root, positions));
             } else {
-                // A running node never signs a registration or a deposit.
+                // Refuse these: a running node never signs a registration or a deposit.
                 for (position, key) in positions.into_iter().zip(keys) {
                     results[position] = Err(SignerError::NotPermitted { key });
                 }
@@ -133,8 +133,8 @@ impl CustodyHandle {
 
     /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. The ledger caps each value at one epoch from now. Afterwards, the
-    /// ledger refuses anything below these values.
+    /// `seen` holds each validator's highest signed epochs and slot. The ledger limits them to at most one epoch in the future, and from
+    /// then on refuses anything below the limited values.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -164,8 +164,8 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// A bare `Signed::BlockRoot` has its block's signing root, but must never be signed. The `bool` in the key keeps the two in separate
-/// groups.
+/// A `Signed::BlockRoot` has the same signing root as the full block, but must never be signed. The map key's `bool` (`can_be_in_permit`)
+/// keeps it out of the block's group.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

@@ -74,8 +74,7 @@ pub fn execute<S: Store>(
 
 /// Like [`execute`], for a lock that is proven to be replaced. The shares' last epoch is then permanent.
 ///
-/// `Release` reports success, but changes nothing. `Promise(last)` replies `Late` if the shares have signed after `last`, even if the
-/// ledger would accept the promise.
+/// `Release` reports success, but changes nothing. `Promise(last)` replies `Late` if the shares have signed after `last`.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -84,15 +83,16 @@ pub(crate) fn execute_after_expiry<S: Store>(
     let latest_signed_epoch = ledger.signed_up_to(clock.slots_per_epoch);
     match command {
         Command::Release => Ok(Reply::Done),
+        // `execute` would skip this check if the ledger already has this last epoch or an earlier one.
         Command::Promise(last) if latest_signed_epoch > last => Ok(Reply::Late(latest_signed_epoch)),
         _ => execute(ledger, command, clock),
     }
 }
 
-/// Refuses if the ledger has already promised to sign nothing after some last epoch.
+/// Refuses if the ledger already has a last signing epoch.
 ///
-/// A ceremony calls this function before it asks for its own promise. So an existing promise belongs to another ceremony. Two ceremonies
-/// for one lock would make two sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
+/// Each ceremony checks this before it sets one, so an existing one comes from another ceremony. Two ceremonies for one lock would make two
+/// sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
@@ -100,7 +100,7 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// Returns the refusal of a ledger that has already promised to sign nothing after the epoch `last`.
+/// Builds the refusal for when the ledger has already promised to sign nothing after epoch `last`.
 fn already_promised(last: Epoch) -> Reply {
     Reply::Refused(format!(
         "the cluster was changed before, and these key shares stop after epoch {last}. Change the new cluster lock \

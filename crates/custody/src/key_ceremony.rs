@@ -49,8 +49,7 @@ impl KeyCeremony {
     /// Whether the ceremony's journal was encrypted with this passphrase, so that the ceremony cannot resume without it.
     pub fn needs_passphrase(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
         let opens_with = |candidate| CeremonyJournal::open(journal, key, candidate, ceremony).is_ok();
-        // A journal that was written without a passphrase opens with any passphrase. So also check that the journal does not open without
-        // one.
+        // An unprotected journal accepts any passphrase, so also check that `None` fails.
         journal.exists() && opens_with(Some(passphrase)) && !opens_with(None)
     }
 
@@ -97,8 +96,7 @@ impl KeyCeremony {
     /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
     /// The signatures of the operators' wallets are not checked.
     pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
-        // Finish only with proof that every operator has its shares, or the cluster might be unable to sign. The lock's node signatures are
-        // that proof; locks before version 1.7 lack them.
+        // The lock's node signatures prove that every operator has its shares. Locks before version 1.7 lack them, so refuse those.
         if lock.definition.version < FormatVersion::V1_7 {
             return None;
         }

@@ -128,8 +128,8 @@ impl Keyring {
         keyring
     }
 
-    /// Makes a [`SigningPermit`] for whole keys only, as a test network's validator client has them. `permit` need not be on disk, because
-    /// the holder of a whole key could sign without a permit anyway.
+    /// Makes a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys. `permit` need not be on disk,
+    /// because the holder of a whole key could sign without a permit anyway.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

@@ -305,8 +305,8 @@ impl State<'_> {
     /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The floor then
     /// forbids every vote that conflicts with the deleted attestation:
     ///
-    /// - A double vote or a surrounded vote has at most the attestation's target. So its target is below the floor's target.
-    /// - A surrounding vote has a lower source than the attestation. So its source is below the floor's source.
+    /// - Double or surrounded vote: `vote.target <= deleted.target < floor.target`.
+    /// - Surrounding vote: `vote.source < deleted.source <= floor.source`.
     ///
     /// A record with the floor's own target or slot always stays, so that the same message can be signed again.
     fn delete_below_floors(&mut self, connection: &Connection) -> rusqlite::Result<()> {

@@ -119,8 +119,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Returns the current slot by the system clock. If that clock has been set back, uses the time elapsed since the thread's start
-    /// instead.
+    /// Returns the current slot by the system clock. If that clock was set back, uses the thread's start time plus the monotonic time
+    /// since.
     fn present(&self) -> Present {
         let (start_time, start_instant) = self.started;
         let now = SystemTime::now().max(start_time + start_instant.elapsed());
@@ -216,12 +216,11 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Note the lagging validators before writing. A write that reports failure may still have reached the disk, and a retry would then
-        // see no lag to report.
+        // Record who is behind before writing: a failed write might still reach the disk, and hide the lag from the retry.
         let certainly_behind = ledger.lacking(&seen);
         insert_or_replace(&mut self.unreported, certainly_behind);
-        // `reconcile` writes `seen`, and returns the validators that are or may be behind. Skip the certain ones: `unreported` already has
-        // them.
+        // `reconcile` stores `seen`, and returns the validators whose records are, or might be, older. Keep only the doubtful ones; the
+        // others are already in `unreported`.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_certain());
         self.unreported.extend(possibly_behind);
@@ -239,7 +238,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
         };
-        // Keep a copy of the ledger's last epoch, in case the ledger has to be reopened.
+        // Remember the promised handover, to write it back if the ledger is reopened.
         self.promised_handover = ledger.handover();
         Ok(reply)
     }
@@ -279,8 +278,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // The reopened ledger counts this process's signatures as inherited, which could hide lost records from the rollback check. So put
-        // the original `inherited` back.
+        // The rollback check needs what the ledger held at process start (`inherited`). Reopening would add our own signatures to that, so
+        // keep the original.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
@@ -288,8 +287,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 
     /// Repairs a reopened ledger, in case an older copy has replaced its file.
     ///
-    /// Writes each validator's highest signed epochs and slot back from memory. Also writes back any epoch after which the key shares must
-    /// not sign. That limit has two sources:
+    /// Writes each validator's highest signed epochs and slot back from memory. Also writes back the last epoch in which the shares may
+    /// sign, if one is set:
     ///
     /// - `expiry` comes from a proof that the cluster lock was replaced, and is permanent.
     /// - `promised_handover` comes from a ceremony, which may still withdraw it.
@@ -301,7 +300,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         if let Some(handover) = self.promised_handover {
             let acceptance = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
-            // The ledger refuses `handover` if the shares have already signed after its last epoch.
+            // The ledger refuses if the shares have already signed after `handover.last_epoch`.
             acceptance.map_err(|epoch| {
                 format!(
                     "it has signed in epoch {epoch}, after its key shares expired in epoch {}",

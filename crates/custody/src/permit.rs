@@ -54,9 +54,9 @@ pub trait LedgerStore: Store + Sized {
 
 impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
-        // Permit every validator for which the ledger has already recorded the requested message.
+        // Find the validators whose message the ledger has already recorded.
         let recorded = ledger.permit_again(request)?;
-        // Every record in this store is already on disk, so every granted validator may sign.
+        // This store writes synchronously, so no recorded message still waits for the disk.
         let may_sign = |_: &GroupKey| true;
         Ok(SigningPermit::new(&recorded, may_sign))
     }
@@ -67,7 +67,7 @@ impl LedgerStore for SqliteStore {
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         let verdicts = ledger.permit_again(request)?;
-        // This store's records are not durable, so no key may sign. The permit only carries the ledger's refusals.
+        // This store is not durable, so return a permit for no key. The caller can still read the ledger's refusals from it.
         let may_sign = |_: &GroupKey| false;
         Ok(SigningPermit::new(&verdicts, may_sign))
     }

@@ -72,7 +72,7 @@ pub enum Denial {
     NotPermitted,
 }
 
-/// A signature or a hashed message, serialised as an uncompressed curve point. Decompressing all points of a busy slot would take
+/// A signature or a hashed message, as a curve point. It is sent uncompressed, because decompressing a busy slot's points would take
 /// milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Point(pub Signature);

@@ -130,8 +130,8 @@ impl Announcements {
         if !is_endorsed {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
-        // Require that we endorsed this digest in the current attempt. Otherwise the sender could reuse an endorsement from an attempt that
-        // we have forgotten, and so hold two endorsed announcements on one topic.
+        // Require that we endorsed this digest in the current attempt. Otherwise the sender could reuse our endorsement from an earlier
+        // attempt, and get two announcements endorsed on one topic.
         let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
         if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));

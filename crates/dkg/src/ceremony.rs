@@ -24,8 +24,7 @@ pub use stage::{Stage, Waiting};
 
 /// Whether this is one of the outputs with which a ceremony finishes or fails.
 ///
-/// When a restarted node replays its journal, it discards every output except the final ones. [`Ceremony::resume`] recreates any other
-/// output that is still due.
+/// A journal replay keeps only these outputs. [`Ceremony::resume`] then recreates whatever else is still due.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -102,11 +101,13 @@ impl Ceremony {
         // Once the lock is complete, a peer's bad message must not make the ceremony fail. So from then on, any error of an input is
         // ignored.
         let is_lock_complete = self.stage >= Stage::Storing;
-        let result = if is_lock_complete { Ok(()) } else { applied };
-        if let Err(failure) = result.and_then(|()| self.advance(out)) {
+        let result = match applied {
+            Err(failure) if !is_lock_complete => Err(failure),
+            _ => self.advance(out),
+        };
+        if let Err(failure) = result {
             self.is_over = true;
-            // Our ledger may have promised that the old shares sign nothing after a last epoch. If this node has not signed the new lock,
-            // nobody can complete that lock. The promise can then be withdrawn safely.
+            // Let the old shares sign again if we have not signed the new lock: nobody can complete that lock without us.
             let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
             if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
@@ -304,7 +305,7 @@ impl Ceremony {
         }
     }
 
-    /// Returns some of the operators whose key shares have not signed in this stage. Empty only if this node waits for nobody.
+    /// Returns operators whose signatures this stage still waits for: at least one if there are any, but not always all.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();

@@ -114,8 +114,8 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the last epoch in which the old shares may sign, if our ledger has not recorded that limit yet. The record is called a
-    /// *promise*. This node must not sign the new lock before the promise exists.
+    /// Returns the old shares' last epoch, which our ledger must record (*promise*) before we sign the new lock. Returns `None` once it is
+    /// recorded.
     ///
     /// Only dealers have old shares, so any other node gets `None`.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
@@ -152,8 +152,8 @@ impl HandoverAgreement {
 
 /// Hashes the session together with the reporting operator, because an endorsed report does not name its sender.
 ///
-/// Otherwise a liar could pass off an honest operator's endorsed report as its own. By sending that to some peers and its real report to
-/// the rest, it would make them compute different last epochs.
+/// Otherwise a liar could send some peers an honest operator's report as its own, and other peers its real one. The peers would compute
+/// different last epochs.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

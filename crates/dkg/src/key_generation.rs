@@ -21,12 +21,13 @@ impl KeyGeneration {
     /// - New shares of existing keys always use Pedersen.
     /// - New keys use FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of Pedersen lets a few colluding
     ///   operators choose and learn a new key.
-    /// - Otherwise, use the definition's algorithm.
+    /// - Otherwise, use the definition's algorithm. This includes every new cluster, which might have Charon nodes.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
-        let definition_names_pedersen = plan.definition.dkg_algorithm == "pedersen";
-        // `is_phalanx_only` is false for a new cluster, whose operators' clients are unknown.
-        let may_include_charon = !plan.is_phalanx_only();
-        if plan.is_reshare() || (definition_names_pedersen && may_include_charon) {
+        if plan.is_reshare() {
+            KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
+        } else if plan.is_phalanx_only() {
+            KeyGeneration::Frost(Frost::new(plan))
+        } else if plan.definition.dkg_algorithm == "pedersen" {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
         } else {
             KeyGeneration::Frost(Frost::new(plan))

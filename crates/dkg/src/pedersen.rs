@@ -121,7 +121,7 @@ impl Pedersen {
             announced.record(key, plan.validators() as usize);
             return Ok(());
         }
-        // No valid list is longer than the new cluster's size or the number of participants, whichever is larger.
+        // A list has at most one entry per new member, or one per participant. Use the larger count.
         let max_entries = plan.members().len().max(plan.operators().into());
         if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
@@ -144,11 +144,11 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // Fail instead of dropping an excess message. The journal records only a message's first copy, so a replay would drop it again and
-        // never see the resend.
+        // Fail instead of dropping an excess message: the journal skips resent copies, so after a restart the message would be lost for
+        // good.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
-            // `OperatorIndex` is the cause for any unexpected message.
+            // Every unexpected message is reported as `OperatorIndex`.
             return Err(Cause::OperatorIndex);
         }
         self.early_messages.push((from, message));
@@ -203,8 +203,8 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. These always include the current batch. The previous batch is resent
-    /// only if the peer may need it, because Charon mistakes a duplicate for a new message.
+    /// Resends the messages that a reconnected peer may have missed. Always resends the current batch. Charon mistakes a message of a batch
+    /// it has finished for a new one, so the previous batch is resent only if the peer might still be in it.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -269,12 +269,12 @@ impl Pedersen {
         let mut missing = Vec::new();
         for peer in plan.others() {
             let announced = self.share_keys.get(&peer).unwrap_or(&no_keys);
-            let is_announced = |position| self.has_announced_share_key(plan, peer, announced, position);
-            let all_keys_match = self.current.clone().all(is_announced);
+            let key_matches = |position| self.has_announced_share_key(plan, peer, announced, position);
+            let all_keys_match = self.current.clone().all(key_matches);
             if all_keys_match {
                 continue;
             }
-            // An expected key has not arrived. If the peer gets a share and has sent all keys of this batch, one of them is wrong.
+            // The expected key is missing. If this peer is a member and has already sent the whole batch, it sent a wrong key.
             let has_sent_all_keys = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_sent_all_keys && gets_share {
@@ -285,8 +285,8 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether `peer` has announced the expected public key share for the validator at `position`. Also true if `peer` is leaving and all
-    /// nodes run Phalanx, because no announcement is needed.
+    /// Whether `peer` has announced the expected public key share for the validator at `position`. A leaving peer announces an empty key
+    /// instead. We wait for that only if some node might run Charon.
     fn has_announced_share_key(
         &self,
         plan: &Plan,

@@ -138,10 +138,9 @@ impl Plan {
         self.cluster_to_reshare().is_some()
     }
 
-    /// Whether this ceremony has a *handover*: the operators agree on the last epoch in which the old shares may sign. Charon does not
-    /// support that.
+    /// Whether this ceremony has a *handover*: the operators agree on the last epoch in which the old shares may sign.
     ///
-    /// Without a handover, all nodes must be stopped for two epochs before they use the new shares.
+    /// False if a Charon node might take part. All nodes must then stop for two epochs between the old and the new shares.
     pub fn has_handover(&self) -> bool {
         self.is_reshare() && self.is_phalanx_only()
     }
@@ -173,7 +172,7 @@ impl Plan {
         if let Purpose::Reshare(old) = &self.purpose { Some(old) } else { None }
     }
 
-    /// The public key of the old share that a dealer distributes.
+    /// The public key of `dealer`'s old share, which it reshares.
     pub(crate) fn old_share(&self, dealer: PeerIndex, validator: u32) -> Option<SharePublicKey> {
         if !self.is_dealer(dealer) {
             return None;

@@ -39,7 +39,7 @@ impl Signatures {
     ) {
         let Some(share) = plan.share_of(plan.me()) else { return };
         let (hashed, own_signatures) = hash_and_sign(keys, roots);
-        // `for_peers` is sent, and the wire format sorts it by public key. `own_partials` stays here, in the order of `keys`.
+        // The wire format needs `for_peers` sorted by public key. `own_partials` stays here, in the order of `keys`.
         let mut for_peers = Vec::new();
         let mut own_partials = Vec::new();
         for (validator, signature) in keys.iter().zip(own_signatures) {
@@ -56,7 +56,7 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// If this node has already signed, it is idle, so it does the slow decoding now instead of when combining.
+    /// Decoding is slow. Once this node has signed it has nothing else to do, so it decodes on arrival.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -211,12 +211,12 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 /// Whether the operator is in *our quorum*. That quorum consists of `threshold` operators with consecutive share numbers, and includes this
 /// node.
 ///
-/// Decompression is slow, so only the quorum's signatures are decompressed. Any other operator's signature is interpolated from them, and
-/// must match the bytes that the operator has sent. With consecutive share numbers, the interpolation needs no division.
+/// Decompression is slow, so only the quorum's signatures are decompressed. The other signatures are computed by interpolation, and
+/// compared with the received bytes. With consecutive share numbers, the interpolation needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
-    // Use `threshold` consecutive shares that include ours. The last of them is `max(our number, threshold)`.
+    // The range ends at our share number, or is `1..=threshold` if our number is lower.
     let last = own_share.number().max(plan.threshold());
     let first = last - plan.threshold() + 1;
     (first..=last).contains(&their_share.number())
@@ -240,8 +240,8 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 /// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails if `set` does not name exactly the validators of
 /// `keys`, or has an invalid point.
 ///
-/// `known_partials` has `threshold` other signatures per validator. With them, the expected signatures are interpolated and compared with
-/// `set`. That is faster than decompressing.
+/// To avoid slow point decompression, pass `known_partials` (`threshold` signatures by other operators, per validator). Each signature is
+/// then interpolated, and its bytes are compared with `set`.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

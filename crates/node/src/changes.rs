@@ -67,7 +67,7 @@ const LIFECYCLE_TASK: &str = "the task of the node's life";
 const PROOF_AND_BACKUP_EXCHANGE_TASK: &str = "the task that exchanges ends and parcels";
 
 /// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
-/// node's duties. `brake` carries the engine's latest state of the brake, which halts signing after a slashing.
+/// node's duties. `brake` reports whether the engine has halted signing after a slashing.
 pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
@@ -248,11 +248,9 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Begins the suggestion's ceremony. A sandboxed node must first restart unconfined, because a ceremony needs the key shares.
+    /// Begins the suggestion's ceremony. Does nothing while the node is sandboxed, because a ceremony needs the key shares.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
-        // The sandbox hides the key shares, which a ceremony needs. So wait until the node lifecycle has restarted the node unconfined.
-        let is_confined = self.recovery.context.unconfined_reason.is_none();
-        if is_confined {
+        if self.recovery.context.is_sandboxed() {
             return Ok(());
         }
         self.ceremony.begin(id)?;

@@ -62,8 +62,8 @@ pub(crate) struct Keeper {
     stop: CancellationToken,
     /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
     ///
-    /// `run` waits for the signal, and then calls its `prepared` callback. If another process holds the ledger, startup will fail, so the
-    /// signal is not sent.
+    /// `run` waits for the signal, and then calls its `prepared` callback. The signal is withheld if another process holds the ledger,
+    /// since startup is about to fail.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -186,8 +186,8 @@ impl Keeper {
         }
     }
 
-    /// Signals that the node has read its files and bound its ports. Sends no signal if another process uses the ledger, because the node
-    /// will then fail to open the ledger.
+    /// Signals that the node has read its files and bound its ports. Sends no signal if another process holds the ledger, because this
+    /// start is bound to fail.
     fn signal_prepared(&self) {
         let has_opened_ledger = self.opened.get().is_some();
         let is_used_by_other =
@@ -195,7 +195,7 @@ impl Keeper {
         if is_used_by_other {
             return;
         }
-        // Wake the tasks that wait for `prepared`.
+        // "Cancelling" this token only sends the signal.
         self.prepared.cancel();
     }
 
@@ -270,13 +270,12 @@ impl Keeper {
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
         // If a change has replaced this lock, the key shares have a last epoch, which an old copy of the ledger may lack. Write that epoch
         // from the `ends` file into the ledger before any permit is requested, so that old and new shares never sign in the same epoch.
-        let change_outcomes = store::ends::read(data, &lock, &member.key)?;
-        if let Some(last) = change_outcomes.last_epoch() {
+        let ends = store::ends::read(data, &lock, &member.key)?;
+        if let Some(last) = ends.last_epoch() {
             custody.expire(last).await;
         }
-        // The same file lists the changes that were abandoned (*void*). Older releases look for that information in separate files. Write
-        // those files too, so that the changes stay abandoned after a downgrade. Ignore a failure, because the next start tries again.
-        let _ = store::ends::note_void_for_older_releases(data, &change_outcomes);
+        // Also write a marker file per abandoned (*void*) change, for a downgrade. The next start retries on failure.
+        let _ = store::ends::note_void_for_older_releases(data, &ends);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
         let server =
@@ -318,7 +317,7 @@ impl Keeper {
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
-        // The stored chain file may have been deleted since the start. So also check the given chain against the open ledger's clock.
+        // An intruder could delete the stored chain file. So once the ledger is open, compare with the ledger's clock too.
         if let Some((_custody, ledger_clock)) = self.opened.get()
             && *ledger_clock != EpochClock::of(&chain.spec)
         {
@@ -333,16 +332,21 @@ impl Keeper {
 
     /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON.
     ///
-    /// `recipients` are the public recovery keys to encrypt to. Each backup of this node contains the secret of one such key. So a node
-    /// that is restored from an older backup can decrypt the parcel, and gets the current shares.
+    /// `recipients` are public recovery keys, one per backup. Each backup holds its secret key, so even an old backup can decrypt the
+    /// current shares.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
         self.require_own_recovery_keys(recipients)?;
         let lock = self.lock()?;
         let generation = recovery::generation(data, &lock);
-        let is_next_lock = false;
-        let parcel = parcel::seal(&self.config, &member.key, (&lock, generation), is_next_lock, recipients)?;
+        let parcel = parcel::seal(
+            &self.config,
+            &member.key,
+            (&lock, generation),
+            parcel::Shares::Present,
+            recipients,
+        )?;
         Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
     }
 
@@ -356,7 +360,7 @@ impl Keeper {
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
-        // A longer list can only repeat keys, which would waste the keeper's time.
+        // More recipients than allowed keys means duplicates, which would waste the keeper's time.
         let has_too_many_keys = recipients.len() > allowed.len();
         if has_foreign_key || has_too_many_keys {
             return Err(refused("a parcel is sealed only for this node's backups"));
@@ -407,23 +411,20 @@ impl Keeper {
     }
 }
 
-/// Checks that the ledger exists or that creating it is allowed, and reads the keystores.
+/// Reads the keystores. Fails if the ledger is missing and must not be created.
 ///
-/// The first start in a Charon directory writes the marker file that allows a new ledger. With `is_trial`, nothing is written.
+/// The first start in a Charon directory writes a marker that permits creating the ledger, unless `is_trial` is set.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
-    match (begins_after_charon(config)?, is_trial) {
-        (false, _) => ledger_setup::require(&config.data)?,
-        // The node takes over from Charon, and has no ledger yet. Write the marker file that allows a new ledger.
-        (true, false) => {
-            ledger_setup::declare_after_charon(&config.data)?;
-            ledger_setup::require(&config.data)?;
-        }
-        // `require` needs the marker file that allows a new ledger. A trial writes none, so skip the call.
-        (true, true) => {}
+    if !begins_after_charon(config)? {
+        ledger_setup::require(&config.data)?;
+    } else if !is_trial {
+        // `require` needs the marker that this call writes, so a trial skips both.
+        ledger_setup::declare_after_charon(&config.data)?;
+        ledger_setup::require(&config.data)?;
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);
     config.validator_keys_dir.as_deref().map(read).transpose()

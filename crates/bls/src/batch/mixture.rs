@@ -14,8 +14,8 @@ use crate::native::points::{self, Curve, G2};
 
 /// The base in which the random factors are written. 13 is the smallest prime that divides the curve's cofactor.
 ///
-/// The subgroup check multiplies each signature by a random digit. A bad signature can have a component of order 13. That component
-/// vanishes if the digit is a multiple of 13, so one check misses the signature with probability 1/13. A larger base would not help.
+/// The subgroup check multiplies each signature by a random digit. A point outside the subgroup can have a component of order 13, which
+/// vanishes for one digit in 13. That rate is no better for any larger base.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -28,8 +28,8 @@ impl Factor {
     /// The number of bits of a factor's absolute value.
     pub(super) const BITS: usize = 66;
 
-    /// Builds a factor digit by digit, lowest first. Each digit is `next_value() - LARGEST`, where `next_value` is random and below
-    /// [`BASE`].
+    /// Builds a factor digit by digit, lowest first. `next_value` must return random values in `0..BASE`. Subtracting `LARGEST` centres
+    /// each digit on zero.
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
@@ -65,7 +65,7 @@ pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<b
     Some(total)
 }
 
-/// Multiplies a point by the base 13, as 8·P + 4·P + P.
+/// Multiplies a point by 13, as 8·P + 4·P + P.
 fn times_thirteen(point: &blst_p2) -> blst_p2 {
     let four = G2::double(&G2::double(point));
     points::sum(&points::sum(&G2::double(&four), &four), point)

@@ -123,8 +123,8 @@ fn a_wrong_signature_is_never_accepted() {
         let way = ways[random.below(ways.len())];
         let first = random.below(size);
         let (second, third) = ((first + 1) % size, (first + 2) % size);
-        // `Pair` and `Triple` corrupt signatures with offsets that cancel out. `WeightedPair` uses the offsets a·X and −b·X (X a random
-        // point, a and b in 1..=4), which can cancel if the batch factors are too small.
+        // `Pair` and `Triple` corrupt signatures with offsets that cancel out. `WeightedPair` adds a·X to one signature and −b·X to another
+        // (a, b ≤ 4). These cancel if the two batch factors have the ratio b : a, which is likely only for tiny factors.
         let offsets = [(); 2].map(|()| signers.signatures[random.below(50)][random.below(3)]);
         let mut add = |at: usize, offset: &blst_p2| {
             claims[at].signature = points::sum(&claims[at].signature, offset);

@@ -27,8 +27,8 @@ const MAX_TERMS_OF_SHORT_SUM: usize = 4;
 
 /// One signature to verify, with its key and message.
 ///
-/// The key must be in the subgroup and must not be the identity. The signature must meet the same two conditions, unless the verifier's
-/// method has `subgroup` in its name.
+/// The key must be in the subgroup and must not be the identity. The same holds for the signature, except in the `check_subgroup_*`
+/// methods, which check it themselves.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) key: min_pk::PublicKey,

@@ -31,7 +31,7 @@ impl Combination<'_> {
         // *suspects*, although some of them may be valid.
         self.verify_share_by_share(failed);
 
-        // A task with too few good signatures needs some of its suspects, so verify those now.
+        // Verify the suspect signatures of each task that cannot reach the threshold without them.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 

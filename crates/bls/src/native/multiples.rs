@@ -63,12 +63,12 @@ impl Multiples<G2> {
     /// Multiplies the table's point by each secret. Runs in constant time, and takes two thirds of the time of calling
     /// [`times`](Multiples::times) for each secret.
     ///
-    /// Each secret has a running sum, which gets one term for each signed base-32 digit (*place*). The sums stay in affine form, so all
-    /// additions of one place can share one field inversion.
+    /// Each secret is written in signed base-32 digits, and each digit position (*place*) adds one term to a running sum. The sums stay in
+    /// affine form, so all additions of one place can share one field inversion.
     ///
     /// The affine formula fails if the sum and the term are equal or opposite. Both are multiples of the table's point P, say s·P and t·P.
-    /// At place i, |s| < 32ⁱ, while |t| ≥ 32ⁱ unless t is zero. So a non-zero term never equals the sum or its opposite. That argument
-    /// fails only at the last place, where s and t can wrap around the group order. The last place therefore uses the complete formula.
+    /// Before the last place, a non-zero term is larger than the sum (at place i, |s| < 32ⁱ ≤ |t|), so the formula cannot fail. At the last
+    /// place, s and t can wrap around the group order, so that place uses the complete formula.
     pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
         let digit_lists =
             Zeroizing::new(secrets.iter().map(|secret| signed_digits(&secret.b)).collect::<Vec<_>>());
@@ -82,8 +82,7 @@ impl Multiples<G2> {
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // We divide by term.x − sum.x. In this loop that is zero only if both points are the identity, so use a dummy sum in that
-                // case.
+                // The divisor term.x − sum.x is zero only if both points are the identity. A dummy sum avoids that zero.
                 let are_both_identities = digits_or[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);

@@ -219,9 +219,9 @@ fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     let x4600_5555 = sum(&shifted(&x46_0055, 8), &x55);
     let x46_0055_5555 = sum(&shifted(&x4600_5555, 8), &x55);
     let x4600_5555_5555 = sum(&shifted(&x46_0055_5555, 8), &x55);
-    // The last 16 bits are 0xaaab = 2·0x5555 + 1. Append 0x5555 with a shift of only 15 bits (7 + 8), then double and add the point.
+    // The factor is 2·half + 1, with half = (0x4600_5555_5555 << 15) + 0x5555. Append 0x5555 as two bytes 0x55, shifting by 7 and then 8
+    // bits.
     let x23_002a_aaaa_aad5 = sum(&shifted(&x4600_5555_5555, 7), &x55);
-    // `half` is 0x2300_2aaa_aaaa_d555 times the point. Twice that factor, plus one, is (z + 1)/3.
     let half = sum(&shifted(&x23_002a_aaaa_aad5, 8), &x55);
     sum(&shifted(&half, 1), point)
 }

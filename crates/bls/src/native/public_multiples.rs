@@ -164,7 +164,7 @@ fn halves(factor: &blst_scalar) -> [u128; 2] {
 
 /// Returns the given points, and a second list with each point multiplied by z². z is the absolute value of the curve parameter.
 fn with_z_squared(points: Vec<blst_p1_affine>) -> [Vec<blst_p1_affine>; 2] {
-    // Multiplying by z² maps (x, y) to (β·x, −y). So β is the x-coordinate of z²·G divided by the x-coordinate of G.
+    // Multiplying by z² maps (x, y) to (β·x, −y) for a constant β. Compute β from the generator G: β = x(z²·G) / x(G).
     static BETA: LazyLock<blst_fp> = LazyLock::new(|| {
         let z = Scalar::from_u64(Z);
         let z_squared = z.multiply(&z);

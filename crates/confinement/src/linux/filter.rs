@@ -1,7 +1,7 @@
-//! The seccomp filter: the system calls that a confined process may make. All other calls go to the signal handler.
+//! The seccomp filter. It allows the system calls that a node needs, and traps the rest to the signal handler.
 //!
-//! The filter forbids `truncate`, `chmod`, `chown`, named Unix sockets and signals, because Landlock cannot restrict them all before Linux
-//! 7.1. The filter also forbids starting processes, and every call that a node does not need.
+//! `truncate`, `chmod`, `chown`, named Unix sockets and signals are trapped too, because Landlock before Linux 7.1 restricts only some of
+//! them. Starting a process is forbidden.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -63,8 +63,8 @@ type Condition = (u8, SeccompCmpOp, c_int);
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
-        // Allow the handler's own read-only `openat` on a directory descriptor. `AT_FDCWD`, which libraries use, is not allowed, so their
-        // calls trap to the handler.
+        // Libraries call `openat` with `AT_FDCWD`, which traps to the handler. The handler passes a directory descriptor, so allow that
+        // form, read-only.
         (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(MODIFYING_FLAGS as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
@@ -72,12 +72,11 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
         // Allow `connect` only for addresses up to the size of an IP socket address. For a Unix socket, libraries pass a full
-        // `sockaddr_un`, which is larger, so that call traps to the broker. A short Unix address passes, but is harmless: all Unix sockets
-        // of this process are already connected.
+        // `sockaddr_un`, which is larger, so that call traps to the handler, which asks the broker. A short Unix address passes, but is
+        // harmless: all Unix sockets of this process are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
-        // A socket option is forbidden only if its level is `SOL_SOCKET` and it is one of the `FILTER_OPTIONS`. So allow any other level.
+        // Forbid only `FILTER_OPTIONS` at level `SOL_SOCKET`: allow any other level, or any other option.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
-        // Allow `setsockopt` for any option not in `FILTER_OPTIONS`.
         (SYS_setsockopt, FILTER_OPTIONS.map(|option| (2, Ne, option)).into()),
         // Allow only stream pairs, because a datagram socket could send to any address.
         (SYS_socketpair, vec![(0, Eq, AF_UNIX), (1, MaskedEq(SOCKET_TYPE_MASK), SOCK_STREAM)]),

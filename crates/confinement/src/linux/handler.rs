@@ -104,14 +104,16 @@ extern "C" fn on_trap(_: c_int, trap: *mut siginfo_t, context: *mut c_void) {
 fn newer_form(call: c_long, arguments: [usize; 4]) -> (c_long, [usize; 4]) {
     #[cfg(target_arch = "x86_64")]
     {
-        let [first, second, third, _] = arguments;
         let cwd = AT_FDCWD as usize;
-        match call {
-            libc::SYS_open => return (libc::SYS_openat, [cwd, first, second, third]),
-            libc::SYS_unlink => return (libc::SYS_unlinkat, [cwd, first, 0, 0]),
-            libc::SYS_mkdir => return (libc::SYS_mkdirat, [cwd, first, second, 0]),
-            libc::SYS_lchown => return (libc::SYS_fchownat, [cwd, first, second, third]),
-            libc::SYS_rename => return (RENAME_AT, [cwd, first, cwd, second]),
+        match (call, arguments) {
+            (libc::SYS_open, [name, flags, mode, _]) => return (libc::SYS_openat, [cwd, name, flags, mode]),
+            (libc::SYS_unlink, [name, ..]) => return (libc::SYS_unlinkat, [cwd, name, 0, 0]),
+            (libc::SYS_mkdir, [name, mode, ..]) => return (libc::SYS_mkdirat, [cwd, name, mode, 0]),
+            // The fifth argument, `AT_SYMLINK_NOFOLLOW`, is left out: the handler never reads the flags of `fchownat`.
+            (libc::SYS_lchown, [name, user, group, _]) => {
+                return (libc::SYS_fchownat, [cwd, name, user, group]);
+            }
+            (libc::SYS_rename, [from, to, ..]) => return (RENAME_AT, [cwd, from, cwd, to]),
             _ => {}
         }
     }
@@ -265,7 +267,7 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
 
 /// Repeats a trapped `connect` to an IP address. Leaves `errno` unchanged.
 ///
-/// The seccomp filter traps every `connect` with a long address. But a caller may pass an IP address in an oversized buffer, such as a
+/// The seccomp filter traps every `connect` with a long address. But some callers pass an IP address in an oversized buffer, such as a
 /// `sockaddr_storage`. This function cuts off the unused end, so that the filter lets the call pass.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;

@@ -1,5 +1,5 @@
-//! The messages between a confined process and its broker. Nothing here may allocate: `malloc` itself opens files, so this code can run in
-//! the signal handler in the middle of a `malloc`.
+//! The messages between a confined process and its broker. Nothing here may allocate: this code runs in the signal handler for a trapped
+//! `open`, which can come from inside `malloc`.
 //!
 //! A request starts with three 4-byte numbers: the operation and two arguments. A path, a zero byte and a second path follow. A request may
 //! carry a file descriptor. Each request also carries its own socket for the answer, so no request waits for another. An answer is an error

@@ -3,8 +3,8 @@
 //! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
 //! process if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! The dedicated thread must not allocate. `malloc` sometimes opens a file, which goes through the parent. While the parent is suspended,
-//! another thread can be stuck there, holding the allocator's lock.
+//! The dedicated thread must not allocate. `malloc` sometimes opens a file, and the parent serves that call. If the parent is suspended,
+//! another thread can block in `malloc` while holding its lock.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 

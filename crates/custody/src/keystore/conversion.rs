@@ -183,7 +183,7 @@ fn write_draft(
 
 /// Completes a conversion by copying the keystores from `.converted` over the old files. Safe to repeat after a crash at any point.
 fn install_converted(directory: &Path) -> Result<(), Error> {
-    // Phalanx never loads keystores from the draft directory, so it serves as scratch space. A crash may have left files there.
+    // Use the draft directory as scratch space: no keystore is ever loaded from it. It may still hold files from a crash.
     let scratch = directory.join(DRAFT);
     let converted = directory.join(CONVERTED);
     ignore_not_found(fs::remove_dir_all(&scratch), &scratch)?;
@@ -220,8 +220,7 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     }
     sync(directory)?;
 
-    // Delete `.converted`. Phalanx loads the keystores from that directory as long as it exists, so a crash must not leave it half deleted.
-    // Therefore rename it to the scratch directory first, which is atomic.
+    // Rename `.converted` before deleting it, so that a crash cannot leave it half deleted: Phalanx would still load from it.
     fs::remove_dir(&scratch).map_err(failed)?;
     rename(&converted, &scratch)?;
     sync(directory)?;

@@ -96,6 +96,12 @@ impl KeystoreDirectory {
         (with, self.keystores.len() - with)
     }
 
+    /// Returns the number of keystores that have no password on disk, and so need the passphrase.
+    pub fn count_needing_passphrase(&self) -> usize {
+        let (_, without_own_password) = self.own_passwords();
+        without_own_password
+    }
+
     /// Whether the passphrase opens the first keystore that has no password of its own. Also true if every keystore has its own password.
     pub fn accepts_passphrase(&self) -> bool {
         let first = self.keystores.iter().find(|found| found.password.is_none());
@@ -135,7 +141,7 @@ impl KeystoreDirectory {
             take(self.decrypt(found));
             Ok(())
         });
-        // A decryption error goes to `take`. The closure itself always returns `Ok`.
+        // Cannot fail: the closure passes decryption errors to `take` and returns `Ok`.
         done.expect("no item fails");
     }
 

@@ -59,7 +59,7 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
     // sign.
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
-    // If the directory itself has no keystores, assume a validator client's layout and search the subdirectories too.
+    // Without `keystore-*.json` files, assume a validator client's layout and search the subdirectories too.
     let uses_client_layout = paths.is_empty();
     let mut found = Vec::new();
     let mut broken = Vec::new();
@@ -79,8 +79,8 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
                 let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
-                // Skip a key that Lighthouse's definitions disable: another client might be signing with it. The operator can override this
-                // by copying it to a `keystore-*.json` file.
+                // Skip a key that Lighthouse's definitions disable: another client might be signing with it. To use the key anyway, the
+                // operator copies its keystore to `keystore-*.json`.
                 if uses_client_layout && is_disabled {
                     broken.push(Error::Disabled { path });
                     continue;
@@ -218,7 +218,7 @@ fn password_of(
     directories.find_map(|directory| password_in_sibling(directory, &beside, key)).map(OwnPassword::File)
 }
 
-/// Looks for a keystore's password file in the password directories beside `directory`, which is an ancestor of the keystore.
+/// Looks for a keystore's password file in the siblings of `directory`, such as `secrets`. `directory` is an ancestor of the keystore.
 ///
 /// `txt_path` is the keystore's own path with the extension `.txt`.
 fn password_in_sibling(directory: &Path, txt_path: &Path, key: Option<PublicKeyBytes>) -> Option<PathBuf> {

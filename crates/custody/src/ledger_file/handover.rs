@@ -1,5 +1,5 @@
-//! A *handover* is the replacement of the key shares by a ceremony. This module stores the last epoch in which the old shares may sign. Its
-//! table exists only while that epoch is set.
+//! A *handover* is the replacement of the key shares by a ceremony. This module stores the last epoch in which the old shares may sign. The
+//! handover table exists only while that epoch is set.
 
 use eth::Epoch;
 use rusqlite::Connection;
@@ -14,10 +14,11 @@ use super::schema::{
 /// Reads the ledger's *handover*, if it has one. A handover is a promise to sign nothing after a last epoch. Adds the handover's row to
 /// `digest`.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
-    // Only a ledger with a handover has this schema version. The handover's table is named `turn`.
+    // A ledger has `HANDOVER_VERSION` only while it has a handover.
     if version_of(connection)? != HANDOVER_VERSION {
         return Ok(None);
     }
+    // The handover table is named `turn`.
     let (last_epoch, slots_per_epoch) =
         connection.query_row("SELECT last_epoch, slots_per_epoch FROM turn WHERE id = 1", [], |row| {
             Ok((row.get(0)?, row.get(1)?))
@@ -30,8 +31,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the handover (the last epoch in which the key shares may sign) in the one-row table `turn`. The ledger's digest is
-    /// an XOR of row hashes, so `toggle` both adds and removes a row.
+    /// Stores or removes the handover (the last epoch in which the key shares may sign) in the one-row table `turn`. Also updates the
+    /// ledger's digest.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,
@@ -39,6 +40,7 @@ impl State<'_> {
     ) -> rusqlite::Result<()> {
         if let Some(handover) = self.handover.take() {
             connection.execute_batch(DROP_HANDOVER)?;
+            // The digest is an XOR of row hashes, so toggling the old row removes it.
             self.digest.toggle(row(handover)?);
         }
         if let HandoverChange::Promised(handover) = change {

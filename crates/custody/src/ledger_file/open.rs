@@ -227,8 +227,8 @@ impl SqliteStore {
         if !self.validators.is_empty() && has_no_common_validator {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // `self.handover` is set if the ledger has promised to sign nothing after a last epoch. A ledger with that promise cannot move to
-        // another cluster lock. Dropping the promise would let the old shares sign again, and keeping it would stop the new shares.
+        // A ledger with an expiry (`handover`) cannot move to another lock. Without the expiry, the old lock's shares could sign again.
+        // With it, the new lock's shares could not sign.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // The checkpoint empties the write-ahead log. Clear the in-use mark first, or a crash before the next write would look like data
-        // loss.
+        // An in-use ledger with an empty write-ahead log counts as data loss. So clear the mark before the checkpoint below empties the
+        // log.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;

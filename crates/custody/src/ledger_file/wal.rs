@@ -1,8 +1,7 @@
 //! Checks SQLite's write-ahead log for damage, since SQLite uses its valid prefix and silently drops the rest.
 //!
 //! The log's format is public (sqlite.org/fileformat2.html, section 4). Every commit is synced before the next commit begins, so a crash or
-//! power loss can damage only the newest transaction. If the frames from the first damaged frame onwards belong to more than one
-//! transaction, durable data has been lost.
+//! power loss can damage only the newest transaction. So damage in any earlier transaction means that durable data was lost.
 
 const HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
@@ -16,7 +15,7 @@ pub(super) enum Wal {
     Empty,
     /// The log has intact commits, possibly followed by one interrupted transaction.
     Sound,
-    /// Completed commits lie at or after a damaged frame. SQLite would drop them.
+    /// A frame is damaged. SQLite would drop its commit and all later ones.
     Damaged,
     /// The header is damaged. SQLite would drop the whole log.
     HeaderDamaged,
@@ -58,13 +57,13 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
 }
 
 /// Whether `tail` could be one transaction that a crash interrupted: its page numbers ascend, and no frame but the last is a commit frame.
-/// `tail` starts after the last undamaged commit.
 ///
-/// `damaged` is the index of the first damaged frame. Frames with other salts are left over from an earlier log, and are skipped.
+/// `tail` is the frames after the last undamaged commit, and `tail[damaged]` is the first damaged one. Frames with other salts are left
+/// over from an earlier log, and are skipped.
 fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     let mut last_page = 0;
     let mut has_seen_commit = false;
-    for (number, frame) in tail.iter().enumerate() {
+    for (index, frame) in tail.iter().enumerate() {
         if !header.has_same_salts(frame) {
             continue;
         }
@@ -73,8 +72,8 @@ fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
             return false;
         }
         has_seen_commit = is_commit(frame);
-        // The page number of the damaged frame cannot be trusted.
-        if number != damaged {
+        // Skip the damaged frame: its page number cannot be trusted.
+        if index != damaged {
             if page_of(frame) <= last_page {
                 return false;
             }

@@ -30,7 +30,7 @@ impl LockDraft {
         let existing_count = keys.len();
         keys.extend_from_slice(new_keys);
         let mut messages = Vec::new();
-        // Reshared validators keep their deposits and registrations.
+        // Only new validators need a deposit and a registration (their activation messages). Reshared validators keep theirs.
         if !plan.is_reshare() {
             for (position, validator) in (existing_count..).zip(new_keys) {
                 let activation =

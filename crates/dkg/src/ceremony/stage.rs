@@ -64,14 +64,10 @@ impl Stage {
 
 impl Plan {
     /// Returns the number by which nodes refer to `stage` in their messages. That number is the stage's position in this ceremony, from 0.
+    /// A skipped stage gets its position in the ceremony that creates a cluster.
     pub fn step(&self, stage: Stage) -> u64 {
-        let position_in_new_cluster_ceremony = stage.step();
         let position = self.stages().iter().position(|candidate| *candidate == stage);
-        match position {
-            Some(index) => index as u64,
-            // This ceremony skips the stage, so use the position that the stage has when a new cluster is created.
-            None => position_in_new_cluster_ceremony,
-        }
+        position.map_or(stage.step(), |index| index as u64)
     }
 
     /// Returns the stage that follows `stage` in this ceremony, or `None` after the last stage.

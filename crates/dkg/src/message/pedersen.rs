@@ -24,7 +24,7 @@ pub enum PedersenMessage {
     Deals(Deals),
     /// Which dealers' shares a member accepts.
     Responses(Responses),
-    /// The shares about which members complained.
+    /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
     /// The public key of a member's new share. The message names no validator, so the receiver finds the validator by looking the key up
     /// among the expected keys. An operator that is leaving sends `None` once per validator, and the receiver only counts those messages.

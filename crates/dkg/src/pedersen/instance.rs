@@ -79,7 +79,7 @@ impl Instance {
         let mut deals = Vec::new();
         for member in plan.members().iter().filter(|member| **member != plan.me()) {
             let member_share = polynomial.share(plan.share_of(*member).expect("a member has a share"))?;
-            // Each pair of a validator and a member gets its own random stream. The member's peer index fills the lowest byte.
+            // Each (validator, member) pair gets its own random stream. The member's peer index fills the lowest byte.
             let stream_number = (self.validator << 8) | u32::from(member.0);
             let sealed = ecies::encrypt(
                 &member_share,

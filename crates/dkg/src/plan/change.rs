@@ -111,7 +111,7 @@ pub enum ChangeError {
         /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
     },
-    /// The added operators need a higher threshold, but Charon cannot raise the threshold.
+    /// With the added operators the cluster needs a higher threshold, but Charon cannot raise it.
     #[error(
         "{operators} operators need a threshold of {minimum}, which Charon nodes do not raise when operators are added; \
          run the change among Phalanx nodes"
@@ -164,17 +164,14 @@ impl Plan {
         let keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
-        // Check the dealers here, because `outcome` is moved below. Return the error later, so that a fault in our own shares is reported
-        // first.
-        let dealer_check_result = outcome.dealers(old_threshold);
-        let Outcome { new_definition, nodes, joining, members } = outcome;
-        let own_node = nodes.iter().find(|(_, node)| node.public_key == key.public_key());
+        let own_node = outcome.nodes.iter().find(|(_, node)| node.public_key == key.public_key());
         let Some((&me, _)) = own_node else {
             return Err(Error::NotAnOperator(key.public_key().to_string()).into());
         };
-        let old_position = if joining.contains(&me) { None } else { Some(me) };
+        let old_position = if outcome.joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
-        dealer_check_result?;
+        outcome.dealers(old_threshold)?;
+        let Outcome { new_definition, nodes, joining, members } = outcome;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
         let old = Box::new(OldCluster {

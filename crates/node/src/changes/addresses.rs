@@ -143,7 +143,7 @@ impl AddressFile {
     /// An entry of `--p2p-peers` (`cli_peers`) names an operator by its position. If that position goes to another operator, the entry is
     /// *outdated*, and must no longer be used. The new file has two parts:
     ///
-    /// - the outdated entries of `--p2p-peers`;
+    /// - the outdated entries of `--p2p-peers`, listed so that the node ignores them;
     /// - the remaining operators' addresses, except those that `--p2p-peers` still supplies.
     fn after_change(
         &self,

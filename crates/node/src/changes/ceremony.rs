@@ -48,7 +48,7 @@ enum Finished {
     Left(Option<Epoch>),
 }
 
-/// What follows from one run of the ceremony's task.
+/// The result of one run of the ceremony task.
 enum Outcome {
     /// This node has the new lock.
     NewLock,
@@ -111,7 +111,7 @@ impl Ceremony {
     /// Records on disk that the suggestion's ceremony has begun. The next call of [`Ceremony::poll`] starts the ceremony's task.
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
         self.context.lock_rotation().begin(id, &self.context.lock)?;
-        // The new state reads the suggestion's ID back from the disk, as it would after a restart.
+        // Reset as after a restart: `new` reads the suggestion's ID from disk.
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
@@ -127,8 +127,8 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Starts or resumes the ceremony of this suggestion, unless it is running. Returns `Some` if the ceremony has ended without a new lock
-    /// for this node.
+    /// Polls the ceremony for `entry`, and starts or resumes it if needed. Returns `Some` if the ceremony has ended without a new lock for
+    /// this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
         // If this node missed the ceremony's end, the operator can copy a peer's new lock to `finished_lock()`. The task then finishes the
         // ceremony with that lock.
@@ -149,7 +149,7 @@ impl Ceremony {
             match entry.state(unix_now()) {
                 // The ceremony has no journal because it has yet to start. It is started below.
                 State::Agreed => {}
-                // The change was carried out, so the ceremony has not failed, although this node lacks the new lock.
+                // The peers finished the change. This node only lacks the new lock, which is not a failure.
                 State::Done => return None,
                 _ => return Some(Ended::Failed),
             }
@@ -173,8 +173,7 @@ impl Ceremony {
     /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
     /// ceremony goes on, and also once the node has the new lock.
     ///
-    /// The operator can copy the new lock in by hand. The task looks for that file only when it starts, so it is restarted when the file
-    /// appears.
+    /// The task looks for a hand-copied lock only when it starts, so the task is restarted when one appears.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -278,10 +277,10 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Shortly before the old key shares expire, cancels `call_off`, which tells the ceremony to give up.
+/// Tells the ceremony to give up, through the token `call_off`, shortly before the old key shares expire.
 ///
-/// If this node has signed the new lock, the ceremony continues, because a peer might already have the complete lock. In that case, logs an
-/// error once per epoch until the operator acts.
+/// If this node has signed the new lock, the ceremony continues, because a peer might already have the complete lock. If the ceremony keeps
+/// running, this function logs an error once per epoch until the operator acts.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -341,7 +340,7 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();
     paths.require_replaceable()?;
-    // Add no operators during a doppelganger check: a newcomer signs at once, which would make the other nodes end their checks early.
+    // Add no operators during a doppelganger check: the other nodes would see the newcomer sign, and end their checks too soon.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
     // `NodeState::wait` marks an unfinished doppelganger check.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
@@ -365,7 +364,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // Skip the readiness check when resuming. It may be too late to call the ceremony off, so a failed check would leave it stuck.
+    // Skip the readiness check when resuming: a ceremony that can no longer be called off must be able to finish.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
@@ -387,8 +386,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // The journal stays encrypted with the old passphrase even if the keystores no longer use one. In that case, take it from the
-    // configuration.
+    // If the keystores' passphrase was removed meanwhile, the journal still needs it. Use the configured passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed = custody::KeyCeremony::needs_passphrase(

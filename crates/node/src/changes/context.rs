@@ -52,14 +52,18 @@ pub(crate) struct Context {
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// The queues that carry news of registrations to the task for fee recipients. Each node of the cluster has one queue, including this
-    /// node.
+    /// Queues that tell the fee-recipient task about new registrations: one per node, this one included.
     pub(crate) fee_news: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,
 }
 
 impl Context {
+    /// Whether the node runs in the sandbox, which hides the key shares.
+    pub(super) fn is_sandboxed(&self) -> bool {
+        self.unconfined_reason.is_none()
+    }
+
     pub(super) fn lock_rotation(&self) -> LockRotation {
         LockRotation::of(&self.config.data)
     }

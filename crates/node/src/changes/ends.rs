@@ -17,7 +17,7 @@ pub(crate) struct KnownEnds {
 }
 
 impl KnownEnds {
-    /// Reads the file of *ends*, which are this node's proofs that locks were replaced. The file also lists the abandoned (*void*) changes.
+    /// Reads the stored proofs that locks were replaced, and the list of abandoned changes.
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
@@ -56,8 +56,8 @@ impl KnownEnds {
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // A lagging peer can verify only reports about its own, older lock. So sign this node's report again for each older lock with the
-        // same key shares.
+        // `Ends::report` signs our report again for each older lock with the same key shares, because a lagging peer can verify only
+        // reports about its own lock.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
@@ -72,7 +72,7 @@ impl KnownEnds {
         self.ends.send_if_modified(|proofs| {
             let has_changed = modify(proofs);
             if has_changed || self.needs_write.load(Ordering::SeqCst) {
-                // A change triggers the first write; any other write is a retry. Only the first failure is logged.
+                // If the proofs are unchanged, this write is a retry, and its failure is not logged again.
                 let is_first_attempt = has_changed;
                 self.write_to_disk(proofs, is_first_attempt);
             }

@@ -143,8 +143,8 @@ impl Exchange {
 
     /// Asks each connected peer for the statements that this node lacks, with a pause between two questions to the same peer.
     ///
-    /// A question lists the statements that this node has. The peer answers with the missing ones, and learns which ones it lacks itself.
-    /// When that list changes, the next question goes out sooner.
+    /// A question lists this node's statements, so the peer sees what each side lacks. When this node gains a statement, it asks again
+    /// sooner.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

@@ -17,7 +17,7 @@ use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};
 
 use self::jobs::Jobs;
-use self::reading::Reading;
+use self::reading::Snapshot;
 use self::texts::Texts;
 use super::context::Context;
 use super::recovery::RecoveryProtocol;
@@ -41,9 +41,9 @@ pub(super) async fn run(
     );
     let mut jobs = Jobs::new(Arc::clone(&recovery));
     let mut texts = Texts::new(Arc::clone(&recovery));
-    let mut replacement_proofs = context.ends.watch();
-    // A `Reading` is a snapshot of the node's state on disk.
-    let snapshot_after = |pause| Box::pin(Reading::after(pause, Arc::clone(&recovery)));
+    // `ends` holds the proofs that locks were replaced.
+    let mut ends = context.ends.watch();
+    let snapshot_after = |pause| Box::pin(Snapshot::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
     let mut snapshot = snapshot_after(Duration::ZERO).await;
     let mut next_snapshot = snapshot_after(PAUSE);
@@ -52,17 +52,17 @@ pub(super) async fn run(
             now: context.clock.now(),
             unix_s: unix_now(),
             disk: &snapshot.disk,
-            ends: &replacement_proofs.borrow_and_update().clone(),
+            ends: &ends.borrow_and_update().clone(),
             operators: &context.heard.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             slashed: &brake.borrow_and_update().slashed.clone(),
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // The shares expire if the ledger has a last signing epoch, or if this step has found one.
-        let last_signing_epoch = snapshot.disk.promised;
-        let do_shares_expire = last_signing_epoch.is_some() || findings.shares.last_epoch().is_some();
-        // Tell the peers whether the key shares expire, whether they are in a backup, and which lock comes next.
+        // The shares' expiry comes from the ledger, or else from the step's findings.
+        let is_expiry_in_ledger = snapshot.disk.promised.is_some();
+        let do_shares_expire = is_expiry_in_ledger || findings.shares.last_epoch().is_some();
+        // Tell the peers whether the key shares expire, whether the shares have a backup, and which lock comes next.
         context.host.set_shares_expire(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
@@ -75,7 +75,7 @@ pub(super) async fn run(
         // and never delay a step.
         tokio::select! {
             fresh = &mut next_snapshot => {
-                // If the ledger could not be asked this time, keep the previous snapshot's last signing epoch.
+                // If the ledger did not answer, keep the expiry epoch from the previous snapshot.
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
                 next_snapshot = snapshot_after(PAUSE);
             }
@@ -87,7 +87,7 @@ pub(super) async fn run(
                     snapshot.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }
             }
-            Ok(()) = replacement_proofs.changed() => {}
+            Ok(()) = ends.changed() => {}
             Ok(()) = other_shares.changed() => {}
             Ok(()) = brake.changed() => {}
         }

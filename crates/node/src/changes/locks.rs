@@ -89,7 +89,8 @@ impl Locks {
     /// Keeps the next lock in memory. `verified_stamp` is the stamp of the file that was verified, if any.
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
-        // `last_epoch` is `None` if the change keeps the present shares. In that case, keep their start epoch too.
+        // New shares begin after `last_epoch`, the old shares' last epoch. If the change keeps the shares (`None`), `last_old_epoch` stays
+        // as it is.
         let shares_begin_after = last_epoch.or(self.present.generation.last_old_epoch);
         let generation = Generation::of(&lock, shares_begin_after);
         let facts =

@@ -53,8 +53,7 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. `with_meetings` also reaches peers that have other key shares, because one side of such a connection
-    // needs recovery.
+    // Reuse the node's connections. `with_meetings` includes peers with other key shares: either they or we have missed a change.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -93,8 +92,8 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor uses a key derived from its node key, and so
-    /// can connect after its node key is no longer accepted.
+    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a separate key, derived from its
+    /// node key. So a removed operator can still connect, although its node key is refused.
     ///
     /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
@@ -192,8 +191,8 @@ impl RecoveryProtocol {
         self.parcels.send_parcels(asked, &response).await;
     }
 
-    /// Exchanges proofs that cluster locks were replaced. First asks the other node for the proofs that we lack. Its response also lists
-    /// the proofs that it lacks, and we send those that we have. Returns the response.
+    /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
+    /// lacks. Returns the response.
     async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<News> {
         let locks_without_proof = self.context.ends.watch().borrow().questions();
         let request_for_proofs = Request::News(locks_without_proof);

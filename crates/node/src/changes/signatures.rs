@@ -127,11 +127,11 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {
         let key = GroupKey(new.message.pubkey);
-        let changed = context.registrations.changed_of(&key).map(|registration| registration.message);
-        let current = changed.or(in_lock.get(&key).copied());
+        let latest_update = context.registrations.changed_of(&key).map(|registration| registration.message);
+        let current = latest_update.or(in_lock.get(&key).copied());
         current.is_some_and(|message| message.timestamp >= new.message.timestamp)
     };
-    // Pass this node's registrations to the fee task, as if a peer had sent them.
+    // The fee task treats our own registrations like a peer's.
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
     while !registrations.iter().all(is_in_effect) {
         tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;

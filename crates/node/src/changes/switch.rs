@@ -28,8 +28,8 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
-        // The next lock is unusable, so run on the present lock. Even expired key shares can still sign exits. The running node checks the
-        // next lock again and reports the error.
+        // The next lock is unusable, so keep the present one: even if its shares have expired, they can sign exits. The running node checks
+        // the next lock again and reports the error.
         Err(_) => Ok(()),
     }
 }
@@ -141,8 +141,8 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the file that marks the key shares as unused, so that no later start counts as the first. Call this after
-    /// [`FirstStart::wait`].
+    /// Durably deletes the file that marks the key shares as unused, so that later starts know that the shares may have signed. Call this
+    /// after [`FirstStart::wait`].
     ///
     /// Returns the time from which the node may trust its ledger without a rollback check. `None` means that the check is needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {

@@ -59,7 +59,7 @@ pub struct Program {
 
 /// Starts the node's process, and passes its requests to `keeper` until the process ends. Returns a description of how it ended.
 ///
-/// The kernel kills the process when the calling thread ends.
+/// The kernel kills the child when the calling thread ends.
 pub(crate) async fn run(
     config: &Config,
     program: Program,
@@ -109,6 +109,7 @@ pub(crate) async fn run(
             _ = files_have_ended => cannot_serve("its files"),
             ended = &mut serving => match ended {
                 Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    // The child sent an invalid request, so do not wait for it to exit.
                     return format!("it was killed for a message that is no request ({error})");
                 }
                 _ => cannot_serve("its requests"),

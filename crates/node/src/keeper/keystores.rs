@@ -43,8 +43,7 @@ impl Keystores {
     /// # Errors
     /// - The directory cannot be read, or has no keystore of this node.
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    /// - The shared passphrase is missing or wrong. This is checked only if no keystore has its own password and no top-level keystore is
-    ///   named `keystore-*`.
+    /// - All keystores need the shared passphrase, and it is missing or wrong. Not checked if there are top-level `keystore-*` files.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -72,15 +71,15 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
-        // If all keystores need the passphrase, fail early when it is wrong. Exception: with top-level `keystore-*` files, start anyway, as
-        // earlier releases did.
+        // If every keystore needs the passphrase, a wrong one fails the start. For compatibility with earlier releases, this does not apply
+        // if the directory itself has `keystore-*` files.
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
         };
         let has_classic_files = found.declared().any(|(path, _)| has_classic_name(path));
-        let (with_own_password, _) = found.own_passwords();
-        let must_test_passphrase = with_own_password == 0 && !has_classic_files;
+        let (own_password_count, _) = found.own_passwords();
+        let must_test_passphrase = own_password_count == 0 && !has_classic_files;
         if must_test_passphrase && !found.accepts_passphrase() {
             let why =
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
@@ -95,8 +94,8 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. If every validator gets its key share, returns nothing. Otherwise
-    /// returns the read and decryption errors. A validator with no keystore causes only a warning.
+    /// Decrypts all keystores, to test whether the node could start. Returns the read and decryption errors, or an empty list if every
+    /// validator got its key share. A missing keystore is logged, and is not an error.
     ///
     /// Uses one thread, because decryption needs much memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {
@@ -114,8 +113,8 @@ impl Keystores {
                 "some validators have no keystore: {OTHERS_HAVE_TO_SIGN}"
             );
         }
-        let (_, count_needing_passphrase) = self.directory.own_passwords();
-        let is_passphrase_wrong = count_needing_passphrase > 0 && !self.directory.accepts_passphrase();
+        let is_passphrase_wrong =
+            self.directory.count_needing_passphrase() > 0 && !self.directory.accepts_passphrase();
         let mut reasons = Vec::new();
         if is_passphrase_wrong {
             reasons.push(PASSPHRASE_WRONG.to_owned());
@@ -134,8 +133,8 @@ impl Keystores {
     /// Decrypts the keystores, and leaves one processor free for the node's duties. Returns whether the node has at least one key share
     /// afterwards.
     ///
-    /// `on_usable` is called when more key shares can sign, but at most once per `BETWEEN_NOTIFICATIONS`. `on_report` lets the caller
-    /// publish the progress. It may be expensive, so it is called only when the progress is logged, and at the end.
+    /// `on_usable` is called when more key shares can sign, but at most once per `BETWEEN_NOTIFICATIONS`. `on_report` publishes the
+    /// progress. Since that can be slow, it runs only with each progress log line and at the end.
     pub(crate) fn decrypt(self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
         // `decrypt_ahead` may have done all the work already.
         if self.keyring.missing().is_empty() {

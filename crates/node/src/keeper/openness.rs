@@ -74,7 +74,7 @@ impl UnconfinedReason {
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // If a temporary reason makes this start unconfined anyway, the system's obstacle is not an error yet.
+        // During a recovery or ceremony the node runs unconfined anyway, so it is no error that the system cannot confine it.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -86,8 +86,8 @@ impl UnconfinedReason {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
-        // With this setting, a change of the cluster sends the new keystores to a keymanager over the network. A confined node can still
-        // listen on ports, so an intruder in it could pose as the keymanager. Confinement would thus not protect the key shares.
+        // With `switch_keymanager`, new keystores are sent over the network. A compromised node could listen on the keymanager's port even
+        // when confined, so confinement would not protect them.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
@@ -100,7 +100,7 @@ impl UnconfinedReason {
 
     /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony.
     ///
-    /// A ceremony counts from its approval until its output leaves `names::NEXT`.
+    /// A ceremony is a reason from its approval until the switch to its new lock.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(UnconfinedReason::Recovery);
@@ -142,8 +142,8 @@ impl fmt::Display for UnconfinedReason {
     }
 }
 
-/// Whether `path` is not a regular file, or names a different file in each process. The keeper and the node might read different data from
-/// such a path.
+/// Whether `path` is a non-regular file such as a pipe, or a per-process path such as `/dev/stdin`. The keeper and the node might read
+/// different data from such a path.
 fn is_special_file(path: &Path) -> bool {
     let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())

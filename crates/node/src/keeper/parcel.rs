@@ -13,16 +13,22 @@ use crate::changes::addresses;
 use crate::error::Failure;
 use crate::{Config, Error};
 
+/// Which cluster lock's keystores to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shares {
+    Present,
+    Next,
+}
+
 /// Encrypts this node's key shares of `lock` to the recovery keys in `recipients`. This is slow, because it decrypts all keystores.
-///
-/// `is_next` says whether `lock` is the next lock or the current lock, and so in which directory its keystores are.
 pub(crate) fn seal(
     config: &Config,
     key: &NodeKey,
     (lock, generation): (&Lock, Generation),
-    is_next: bool,
+    which_shares: Shares,
     recipients: &[String],
 ) -> Result<Parcel, Error> {
+    let is_next = which_shares == Shares::Next;
     let keystores = if is_next {
         LockRotation::of(&config.data).output().join(names::KEYSTORES)
     } else {

@@ -14,8 +14,8 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request set or withdraw a ceremony's
-/// expiry of the old key shares: only the ceremony writes that to the ledger.
+/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request promise or withdraw the old key
+/// shares' last epoch: only a ceremony does that.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.

@@ -28,8 +28,8 @@ pub(crate) struct StartupChecks {
 impl StartupChecks {
     /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
     ///
-    /// `has_new_shares`: this is the first start with new key shares. `are_shares_unused`: in addition, no other process can have signed
-    /// with them.
+    /// - `has_new_shares`: this is the first start with new key shares.
+    /// - `are_shares_unused`: the shares are new, and no other process can have signed with them.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,
@@ -70,15 +70,14 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     let runs_check = match precautions.watch {
         // The operator has turned the check off.
         Watch::Skipped => {
-            // During the check, a restored node also learns whether the cluster has replaced its key shares. Without the check, the node
-            // might sign with expired shares.
+            // A restored node needs the doppelganger check: while it waits, it learns whether its key shares were replaced.
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
                     "--doppelganger-epochs 0: this restored node does not make sure that its key shares have not expired"
                 );
             }
-            // A failure is harmless: the marker has no effect while doppelganger checks are off, and later causes one extra check.
+            // Ignore a failed removal: a leftover marker only causes one extra check when checks are turned on again.
             let _ = ledger_setup::remove_doppelganger_marker(data);
             false
         }

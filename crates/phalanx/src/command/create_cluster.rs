@@ -84,8 +84,8 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
     require_runnable(network)
 }
 
-/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work. Such a network
-/// has other size limits for its blocks than the ones that Phalanx is built with.
+/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work. Such a network's
+/// block size limits differ from those compiled into Phalanx.
 pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     if !network.can_be_run() {
         bail!("Phalanx cannot run validators on {} yet: its blocks have other sizes", network.name);
@@ -182,7 +182,8 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
         );
     }
-    // The history must belong to the cluster's network. If that network's genesis validators root is unknown, accept the history's root.
+    // The history must belong to the cluster's network. If we do not know the network's genesis validators root, use the one that the
+    // history states.
     let history_root = history.metadata.genesis_validators_root;
     let expected = cluster.network.genesis_validators_root().unwrap_or(history_root);
     // A zero root means that the history names no network.

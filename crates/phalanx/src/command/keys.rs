@@ -74,7 +74,8 @@ fn convert_separately_hint(directory: &Path) -> String {
     )
 }
 
-/// Re-encrypts the keystores of the node's former cluster locks. Call this first, so that a failure leaves the current keystores unchanged.
+/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores, so that a failure
+/// leaves them unchanged.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -113,7 +114,8 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
 /// Chooses the new passphrase. The first rule that applies decides:
 ///
 /// - If `file` is given, read the passphrase from it.
-/// - Reuse `current` if some keystores still have password files, so that they join the others, or if there is no terminal.
+/// - If some keystores still have password files, reuse `current`, so that all keystores share one passphrase.
+/// - If there is no terminal, reuse `current`.
 /// - Ask the operator.
 fn new_passphrase(
     file: Option<&Path>,
@@ -124,7 +126,6 @@ fn new_passphrase(
         return passphrase::accept_new(Passphrase::read(path)?);
     }
     if let Some(current) = current {
-        // If some keystores already use a passphrase, convert the rest to that same passphrase.
         let (with_password_file, _) = found.own_passwords();
         if with_password_file > 0 || !passphrase::can_ask() {
             return passphrase::accept_new(current.clone());

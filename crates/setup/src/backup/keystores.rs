@@ -18,7 +18,7 @@ pub(super) struct Keystores {
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
-    /// Whether the passphrase is missing or wrong, so that the keystores that need it are backed up without checking that they decrypt.
+    /// Whether the passphrase is missing or wrong. If so, keystores that need it are backed up unchecked.
     pub(super) are_locked: bool,
     /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,
@@ -34,13 +34,11 @@ impl Keystores {
         let mut result = Keystores { missing: shares.len(), ..Keystores::default() };
         let Some(directory) = directory.filter(|directory| directory.exists()) else { return Ok(result) };
         let (mut found, unreadable_files) = KeystoreDirectory::read(directory, passphrase)?;
-        // Skip keystores that declare another key, such as a share of another cluster. One that declares no key must decrypt to a wanted
-        // share.
+        // Skip keystores whose `pubkey` is not in `shares`. A keystore without a `pubkey` is checked after decryption.
         found.retain(|key| shares.contains(key));
         // If the passphrase is missing or wrong, the keystores that need it cannot be tested. They are backed up as they are.
         result.are_locked = !found.accepts_passphrase();
-        let (_, count_without_password_file) = found.own_passwords();
-        result.needs_passphrase = count_without_password_file > 0;
+        result.needs_passphrase = found.count_needing_passphrase() > 0;
         // Use only half of the processors, because the node may be running.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
         let decrypted_keys = found.opened_keys(threads);
@@ -58,24 +56,25 @@ impl Keystores {
             }
             let has_password_file = password.is_some();
             check_decrypts(path, decrypted_key, shares, has_password_file, result.are_locked)?;
-            // The files are numbered from 0, in the order in which they are added.
-            let mut add = |ending, bytes: Vec<u8>| {
-                result.files.push((format!("keystore-{added_count}.{ending}"), bytes.into()))
-            };
-            add("json", keystore.to_json().into_bytes());
+            result.add_file(added_count, "json", keystore.to_json().into_bytes());
             if let Some(password) = password {
-                add("txt", password.expose().as_bytes().to_vec());
+                result.add_file(added_count, "txt", password.expose().as_bytes().to_vec());
             }
             added_count += 1;
         }
         result.missing = shares.len().saturating_sub(added_count);
-        // An unreadable file is an error only if it may be the keystore of a missing share.
+        // Ignore unreadable files unless a share is missing: one of them might be its keystore.
         if result.missing > 0
             && let Some(error) = unreadable_files.into_iter().next()
         {
             return Err(error.into());
         }
         Ok(result)
+    }
+
+    /// Adds the file `keystore-<number>.<extension>` to the backup.
+    fn add_file(&mut self, number: usize, extension: &str, bytes: Vec<u8>) {
+        self.files.push((format!("keystore-{number}.{extension}"), bytes.into()));
     }
 }
 

@@ -109,7 +109,7 @@ impl Recovering<'_> {
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
-        // The parcel's label describes the lock that the parcel was made for. Describe `new_lock` in the same way, and compare.
+        // Check that the parcel was made for `new_lock`.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
             return Err(Error::Parcel(WRONG_LOCK));
@@ -134,8 +134,8 @@ impl Recovering<'_> {
 
     /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
     ///
-    /// With new key shares and a known last epoch of the old ones, the history blocks signing up to that epoch. Otherwise it is an empty
-    /// history for each added validator.
+    /// If the parcel replaces the key shares and names the old shares' last epoch, the result forbids signing through that epoch. Otherwise
+    /// it has one empty entry per added validator.
     ///
     /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
     /// signs anything.
@@ -181,7 +181,7 @@ impl Backup {
         let (lock, node) = self.membership()?;
         let secret_file =
             self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY))?;
-        // The parcel must be newer than the backup's shares. `SHARES_BEGIN` says when those began.
+        // The parcel must be newer than the backup's shares, whose start is stored in the file `SHARES_BEGIN`.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);

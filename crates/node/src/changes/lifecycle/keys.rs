@@ -15,11 +15,11 @@ use crate::keeper::request::Request;
 
 /// Makes the ledger refuse everything after the epoch `last`. The node keeps running, because its shares can still sign exits.
 ///
-/// Warns if this node first learns of the expiry from its peers' proof.
+/// Warns if the ledger had no last epoch yet and `last` comes from the peers' proof.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // Warn only if `last` comes from the peers' proof. A restored node gets `last` from the lock that it fetched, and needs no warning.
+    // Warn only if the peers have proven this last epoch. Otherwise it comes from a recovered lock, so the node already has its new shares.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(

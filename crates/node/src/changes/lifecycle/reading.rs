@@ -13,8 +13,8 @@ use store::{backups, names, recovery};
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::openness::UnconfinedReason;
 
-/// One reading of the data directory: the facts for the node lifecycle, and texts for the operator.
-pub(super) struct Reading {
+/// A snapshot of the data directory: the facts for the node lifecycle, and texts for the operator.
+pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<&'static str>,
@@ -27,34 +27,34 @@ pub(super) struct Reading {
     has_ledger_query_failed: bool,
 }
 
-impl Reading {
+impl Snapshot {
     /// Waits for `pause`. Then asks the ledger for the last epoch of the key shares, and reads the data directory.
-    pub(super) async fn after(pause: Duration, recovery: Arc<RecoveryProtocol>) -> Reading {
+    pub(super) async fn after(pause: Duration, recovery: Arc<RecoveryProtocol>) -> Snapshot {
         tokio::time::sleep(pause).await;
         let handover = recovery.context.ledger.promised_handover().await;
-        let Ok(mut reading) = tokio::task::spawn_blocking(move || Reading::of_directory(&recovery)).await
+        let Ok(mut snapshot) = tokio::task::spawn_blocking(move || Snapshot::of_directory(&recovery)).await
         else {
-            // The task fails only during shutdown, so wait here until the process exits.
+            // The blocking task fails only when the runtime is shutting down. Never return.
             return std::future::pending().await;
         };
         match handover {
-            Ok(handover) => reading.disk.promised = handover.map(|handover| handover.last_epoch),
-            Err(_) => reading.has_ledger_query_failed = true,
+            Ok(handover) => snapshot.disk.promised = handover.map(|handover| handover.last_epoch),
+            Err(_) => snapshot.has_ledger_query_failed = true,
         }
-        reading
+        snapshot
     }
 
-    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` reading. That field is the last epoch in which the
+    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` snapshot. That field is the last epoch in which the
     /// ledger lets the key shares sign.
-    pub(super) fn with_last_epoch_fallback(mut self, earlier: &Reading) -> Reading {
+    pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
         }
         self
     }
 
-    /// Reads the data directory. `disk.promised` and `has_ledger_query_failed` depend on the ledger, so [`Reading::after`] fills them in.
-    fn of_directory(protocol: &RecoveryProtocol) -> Reading {
+    /// Reads the data directory. `disk.promised` and `has_ledger_query_failed` depend on the ledger, so [`Snapshot::after`] fills them in.
+    fn of_directory(protocol: &RecoveryProtocol) -> Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;
         let lock_rotation = protocol.context.lock_rotation();
@@ -79,7 +79,7 @@ impl Reading {
         let former = FormerShares::all(data, lock_hash);
         let brake = store::brake::read(data);
         let needs_restart = needs_restart(protocol);
-        Reading {
+        Snapshot {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
             recovery: protocol.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
@@ -115,7 +115,7 @@ fn needs_restart(protocol: &RecoveryProtocol) -> bool {
     match &protocol.context.unconfined_reason {
         // Sandboxed: restart if a ceremony or recovery needs the key shares.
         None => needs_key_shares(),
-        // Unsandboxed for such a task: restart once it is over.
+        // Unsandboxed only for a ceremony or a recovery: restart once that is over.
         Some(reason) => reason.is_temporary() && !needs_key_shares(),
     }
 }

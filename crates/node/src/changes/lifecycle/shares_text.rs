@@ -46,8 +46,7 @@ impl Surroundings<'_> {
         Some(SharesNotice { cause, remedy, urgency })
     }
 
-    /// Returns what happens next or what the operator has to do, and how urgent that is. The text follows a sentence that says when the key
-    /// shares expire or why they do not sign.
+    /// Returns what happens next or what the operator has to do, and how urgent that is. The text follows that of [`Self::cause`].
     fn advice(&self, state: &SharesState) -> (Urgency, String) {
         if matches!(state, SharesState::HandingOver(_))
             && let Some(failure) = self.next_lock_failure
@@ -107,8 +106,7 @@ impl Surroundings<'_> {
     /// refer to.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // `GIVE_UP` keeps the old shares. After a finished change, that is safe only if the operator abandoned the change before it
-        // finished.
+        // The `GIVE_UP` advice keeps the old shares, which is safe only if the cluster still uses them.
         let if_abandoned_before = format!(
             "There is one exception. If you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}."
         );

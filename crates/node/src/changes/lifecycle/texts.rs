@@ -15,7 +15,7 @@ use telemetry::status::{SharesNotice, Urgency};
 use tokio::time::Instant;
 
 use super::jobs::Jobs;
-use super::reading::Reading;
+use super::reading::Snapshot;
 use super::shares_text::Surroundings;
 use crate::changes::context::Context;
 use crate::changes::recovery::RecoveryProtocol;
@@ -31,7 +31,7 @@ const KEPT: &str = "This node keeps its former key shares in former-locks. Keep 
 
 /// The message after the former key shares were deleted.
 ///
-/// The message asks for a new backup before the old ones are destroyed, because an old backup may be the only copy of the present shares.
+/// It asks for a new backup first, because an old backup's recovery key might be the only way to restore the present shares.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -75,28 +75,28 @@ impl Texts {
     }
 
     /// Updates the status with a step's findings, and logs those that are new.
-    pub(super) fn show(&mut self, findings: Findings, reading: &Reading, jobs: &Jobs) {
-        // A message is logged only if it did not apply at the previous step.
+    pub(super) fn show(&mut self, findings: Findings, snapshot: &Snapshot, jobs: &Jobs) {
+        // Remember the last step's messages, so that only new ones are logged.
         self.previous_messages = std::mem::take(&mut self.current_messages);
         self.show_locks(&findings);
         self.show_restored_shares(&findings);
-        let next_lock_failure = self.next_lock_failure(reading, jobs);
-        self.show_shares(&findings, reading, next_lock_failure.as_deref());
+        let next_lock_failure = self.next_lock_failure(snapshot, jobs);
+        self.show_shares(&findings, snapshot, next_lock_failure.as_deref());
         self.show_waiting(&findings, next_lock_failure);
         self.show_exit_failure(jobs);
-        self.show_backups(reading, jobs);
-        self.show_former_shares(&findings, reading, jobs);
-        self.show_recovery(&findings, reading, jobs);
-        self.show_brake_failure(reading, jobs);
+        self.show_backups(snapshot, jobs);
+        self.show_former_shares(&findings, snapshot, jobs);
+        self.show_recovery(&findings, snapshot, jobs);
+        self.show_brake_failure(snapshot, jobs);
     }
 
     /// Logs an error if the brake's file cannot be written or read. The *brake* halts signing after a slashing, and its file lists the
     /// slashed validators.
     ///
     /// The node retries. The failure neither halts nor resumes signing.
-    fn show_brake_failure(&mut self, reading: &Reading, jobs: &Jobs) {
+    fn show_brake_failure(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
-        let failure = failed_write.map(|(_, why)| why).or(reading.brake_failure.as_deref());
+        let failure = failed_write.map(|(_, why)| why).or(snapshot.brake_failure.as_deref());
         if let Some(error) = failure
             && self.note_and_check_if_new("brake")
         {
@@ -139,9 +139,9 @@ impl Texts {
     }
 
     /// If the next lock cannot be read or verified, returns a message for the operator.
-    fn next_lock_failure(&self, reading: &Reading, jobs: &Jobs) -> Option<String> {
+    fn next_lock_failure(&self, snapshot: &Snapshot, jobs: &Jobs) -> Option<String> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
-        let error = failure.map(|(_, why)| why).or(reading.next_failure.as_deref())?;
+        let error = failure.map(|(_, why)| why).or(snapshot.next_failure.as_deref())?;
         Some(format!(
             "this node does not switch to its next lock, because it could not start with it: {error}. Put another operator's copy of the \
              new cluster-lock.json into {}; the node then goes on by itself",
@@ -150,10 +150,10 @@ impl Texts {
     }
 
     /// Shows the state of the key shares, and what the operator has to do about it.
-    fn show_shares(&mut self, findings: &Findings, reading: &Reading, next_lock_failure: Option<&str>) {
+    fn show_shares(&mut self, findings: &Findings, snapshot: &Snapshot, next_lock_failure: Option<&str>) {
         let context = Arc::clone(&self.recovery.context);
         // A restored node decrypts parcels with the recovery secret from its backup.
-        let can_open_parcels = reading.disk.has_secret;
+        let can_open_parcels = snapshot.disk.has_secret;
         let surroundings = Surroundings {
             spec: &context.spec,
             now: context.epoch(),
@@ -162,7 +162,8 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // Key shares differ briefly while the nodes switch. Show no notice for that until `are_shares_replaced` is set.
+        // During a switch, peers briefly announce other shares, which stops signing. Show a notice only once our shares are known to be
+        // replaced.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -225,11 +226,11 @@ impl Texts {
     }
 
     /// Shows whether the operator should make a new backup. Also logs a warning after the former key shares are deleted.
-    fn show_backups(&mut self, reading: &Reading, jobs: &Jobs) {
+    fn show_backups(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
-        let disk = &reading.disk;
+        let disk = &snapshot.disk;
         let status = &recovery.context.status;
-        let mut backup_reminder = reading.backup_due;
+        let mut backup_reminder = snapshot.backup_due;
         if backup_reminder.is_none() && disk.recovery_keys.is_empty() {
             backup_reminder = Some(NO_RECOVERY_KEY);
         }
@@ -247,10 +248,10 @@ impl Texts {
     }
 
     /// Shows why the node keeps its former key shares, or that it has deleted them.
-    fn show_former_shares(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
+    fn show_former_shares(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let context = &self.recovery.context;
         let failure = jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteFormer));
-        let error = failure.map(|(_, why)| why).or(reading.former_failure.as_deref());
+        let error = failure.map(|(_, why)| why).or(snapshot.former_failure.as_deref());
         let text = if let Some(error) = error {
             // The node has failed to read or to delete the former shares.
             Some(format!("This node cannot look after its former key shares: {error}."))
@@ -258,7 +259,7 @@ impl Texts {
             Some(DELETED.to_owned())
         } else if let Some(retention) = &findings.retention {
             Some(retention_text(context, retention))
-        } else if reading.disk.former.is_empty() {
+        } else if snapshot.disk.former.is_empty() {
             None
         } else {
             // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
@@ -269,9 +270,9 @@ impl Texts {
 
     /// Shows how far a restored node has caught up. Also shows whether the peers store this node's latest *parcel*, which is an encrypted
     /// backup of its key shares.
-    fn show_recovery(&self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
+    fn show_recovery(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let protocol = &self.recovery;
-        let disk = &reading.disk;
+        let disk = &snapshot.disk;
         let latest = disk.next.as_ref().map_or(&protocol.locks.present, |next| &next.lock);
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
         let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
@@ -283,7 +284,7 @@ impl Texts {
             None if are_own_shares_replaced => None,
             None => protocol.parcels.text(&latest.summary, &disk.parcels),
         };
-        let catch_up_text = reading.recovery.clone();
+        let catch_up_text = snapshot.recovery.clone();
         let text = match (catch_up_text, parcel_text) {
             (Some(first), Some(second)) => Some(format!("{first} {second}")),
             (first, second) => first.or(second),
@@ -327,11 +328,11 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
-            let is_outside_sandbox = context.unconfined_reason.is_some();
-            if is_outside_sandbox {
-                format!("this node restarts at {} to confine its network code", time(slot))
-            } else {
+            // A ceremony runs outside the sandbox. So a node restarts to join a ceremony, and again to return to the sandbox.
+            if context.is_sandboxed() {
                 format!("this node restarts at {} to take part in the ceremony", time(slot))
+            } else {
+                format!("this node restarts at {} to confine its network code", time(slot))
             }
         }
         Waiting::Leaving(last) if current_epoch > last => {
@@ -379,7 +380,6 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
         let missing_step = match lack {
             Lack::Lock => "connect with the present lock",
-            // A backup counts only if it contains all key shares, and was made by this release or a later one.
             Lack::Backup => "run `phalanx backup`, with all key shares and with this release or a later one",
             Lack::Signatures => "be ready and attest",
         };

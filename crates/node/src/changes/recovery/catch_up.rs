@@ -58,8 +58,7 @@ impl CatchUp {
 
     /// Whether the parcel with this `label` is for a newer lock than this node's.
     fn is_newer(&self, label: &Label) -> bool {
-        // The peers may have proven that the present key shares sign only up to some last epoch. If so, the parcel must have new shares
-        // that begin after that epoch.
+        // If the peers have proven a last epoch for our shares, the parcel's shares must begin after it.
         let proven_last_epoch = self.context.ends.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
@@ -111,8 +110,8 @@ impl CatchUp {
         }
     }
 
-    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. In the errors, "it" is
-    /// the peer.
+    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. Error messages refer to
+    /// the peer as "it".
     async fn fetch(&self, peer: Asked<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
@@ -225,8 +224,7 @@ impl CatchUp {
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
         let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
         if self.wants_parcel() && seems_outdated {
-            // The advice names two files to get from another operator. One is this node's parcel, which is in that operator's directory
-            // `parcels`. The other is that operator's cluster lock.
+            // Advise fetching two files from another operator: their cluster lock, and our parcel from their `parcels` directory.
             return Some(format!(
                 "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
                  file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",

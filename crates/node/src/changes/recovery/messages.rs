@@ -36,7 +36,8 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The responder's own locks. The receiver sends back any proof that one of them was replaced. Empty in release 0.4.0.
+    /// The sender's locks that it does not know to be replaced. If the receiver has a proof that one was, it sends that proof. Empty in
+    /// release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

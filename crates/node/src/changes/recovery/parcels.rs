@@ -72,8 +72,7 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Returns a `News` with the labels of the parcels (encrypted key share backups) that we store for `node`, and the locks for which we
-    /// accept parcels.
+    /// Tells `node` which of its parcels we store, and for which locks we accept parcels. A parcel is an encrypted backup of key shares.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -136,7 +135,7 @@ impl Parcels {
     /// Asks whether the peer stores a *parcel* (encrypted key share backup) of ours, and downloads it to check the signature. Does nothing
     /// if we already know of a parcel.
     ///
-    /// A restored node needs to know, because it must replace old parcels, which a discarded backup could still decrypt.
+    /// A discarded backup can still decrypt old parcels. So a restored node must find and replace them.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -188,8 +187,8 @@ impl Parcels {
 
     /// Encrypts this node's key shares as a parcel, and stores the parcel. This can be slow.
     ///
-    /// `hash` is the hash of the present or the next cluster lock, and selects that lock's shares. `recipients` are the recovery keys of
-    /// this node's older backups.
+    /// `hash` is the hash of the present or the next cluster lock, and selects that lock's shares. The parcel is encrypted to `recipients`,
+    /// so that a node restored from an older backup can open it.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -198,12 +197,11 @@ impl Parcels {
         let next_with_hash = self.locks.next().filter(|(lock, _)| lock.lock_hash == hash);
         let parcel = if let Some((next_lock, next_facts)) = next_with_hash {
             // Read the next lock's keystores directly. That works because the node is not sandboxed while a next lock exists.
-            let is_next_lock = true;
             parcel::seal(
                 &self.context.config,
                 &self.context.key,
                 (&next_lock, next_facts.lock.generation),
-                is_next_lock,
+                parcel::Shares::Next,
                 recipients,
             )?
         } else {

@@ -18,8 +18,8 @@ use super::messages::{Asked, LIMITS, SUBPROTOCOL};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The longest pause between two attempts to reach a disconnected node. The pause is long because such a node is usually just switched off.
-/// A restored node retries sooner, because it may need a parcel from the other node.
+/// The longest pause between attempts to reach a disconnected peer, which is usually merely offline. After a restore, this node retries
+/// sooner, because it might need a parcel from the peer.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
 /// The shorter limit that a restored node uses in place of [`LONGEST_VISIT_PAUSE`].
@@ -61,8 +61,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Runs forever, delivering the proof of the new key shares to each removed node that lacks it. Such a node might be unable to dial
-    /// out, or might be off for a long time.
+    /// Keeps dialling each removed node until it has the proof that its shares were replaced. The node might be unable to dial us, or be
+    /// offline for long. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
@@ -111,12 +111,10 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // `unsettled` lists the locks for which the node wants a proof. `exchange_proofs` has sent the proofs that we have.
+            // If we hold a proof that the node asked for, `exchange_proofs` has just sent it. Visit again to check that it arrived.
             let wanted_by_node = &response.unsettled;
-            let has_just_sent_proofs =
-                self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
-            // Return the node only if it already had all our proofs. If we just sent some, the next visit checks that they arrived.
-            if has_just_sent_proofs { None } else { Some(node.public_key) }
+            let needs_another_visit = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
+            if needs_another_visit { None } else { Some(node.public_key) }
         };
         let informed = join_all(to_visit.iter().map(inform)).await;
         host.shutdown().await;

@@ -281,15 +281,15 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // Partial exits are dropped if the threshold falls: the exit could complete with fewer signatures than its signers expected.
-        let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
-        if !carries_exits {
+        // A lower threshold drops the partial exits. Otherwise an exit could complete with fewer signatures than its signers expected.
+        let keeps_partial_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
+        if !keeps_partial_exits {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
         }
         if !content.removes(pending_changes.board().me()) {
             let partial_exits = ExitStore::partial(&pending_changes.node.data());
             partial_exits.require_readable()?;
-            self.warnings.extend(screen::pending_exits(partial_exits.by_validator(), carries_exits));
+            self.warnings.extend(screen::pending_exits(partial_exits.by_validator(), keeps_partial_exits));
         }
         if matches!(content, Content::NewShares) {
             let caveat = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
@@ -323,7 +323,8 @@ impl CheckedChange {
 
     /// Prints the full description of a suggested change. `will_ask` says whether the user will be asked to confirm it.
     ///
-    /// If a new operator joins, also prints and returns the verification number, which everyone compares to detect a misused invitation.
+    /// If the change adds an operator, also prints and returns the verification number. The operators compare this number to detect a
+    /// misused invitation.
     pub(super) fn show(
         &self,
         pending_changes: &PendingChanges<'_>,
@@ -379,8 +380,7 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs the confirmed change, and writes the results to disk. These are `new_suggestion`, if there is one, and this operator's
-    /// approval, if the change needs it.
+    /// Signs the confirmed change. Stores any `new_suggestion`, and this operator's approval if the change needs one.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
@@ -438,8 +438,9 @@ impl CheckedChange {
         content: &Content,
     ) -> anyhow::Result<Vec<SignatureBytes>> {
         let PendingChanges { lock, runtime, .. } = pending_changes;
+        // `signer` is set only for exits and fee changes, and `spec` only for exits.
         let signatures = match (&self.signer, &self.spec) {
-            // Exits or exit files. Only these changes need the chain's `spec`.
+            // Exits or exit files.
             (Some(signer), Some(spec)) => {
                 let exits_to_sign = content.exits_to_sign(lock);
                 runtime.block_on(signer.exits(&Consent::given_by_operator(&exits_to_sign), spec))?
@@ -539,17 +540,13 @@ fn signer(
     Ok(signer)
 }
 
-/// Checks that this node can take part in a ceremony. A problem found now is better than a ceremony that fails after all others have
-/// approved.
+/// Checks that this node can take part in a ceremony. Without this check, the ceremony could fail after all other operators have approved.
 fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // A restored node's key shares may have expired since the backup. So the node waits until the other operators confirm that the shares
-    // are current.
-    //
-    // Refuse a ceremony during that wait. A ceremony could remove an operator who has not confirmed yet. The node would then stop waiting
-    // for that operator, and might sign with expired shares.
+    // Refuse a ceremony until the other operators confirm that the restored shares are current. Removing an operator who has not confirmed
+    // would end the wait early, and the node might sign with expired shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"

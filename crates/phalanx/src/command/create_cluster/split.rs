@@ -110,7 +110,6 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
         }
         let (Some(last), Some(now)) = (last_target, current_epoch) else { continue };
         if last > now + 1 {
-            // The imported history reaches epoch `last`, so the cluster cannot attest for this validator until then.
             warnings.push(format!(
                 "the history of {key} reaches epoch {last}, which is in the future: it is epoch {now}. The cluster does not attest for it \
                  until then"
@@ -131,7 +130,7 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     if !path.exists() {
         return Ok(());
     }
-    // If the lock is unreadable, the keystores could be its key shares. So fail in that case too.
+    // Fail on an unreadable lock: we could not rule out that the keystores are its key shares.
     let lock = cluster_files::load_lock(path)
         .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
@@ -156,7 +155,7 @@ fn is_keystore(path: &Path) -> bool {
     Keystore::from_json(&json).is_ok() || has_crypto_field(&json)
 }
 
-/// Whether the file may hold a key that is not among `keys`. That includes a keystore that declares no public key, and a damaged keystore.
+/// Whether the file could hold a key that is not in `keys`. True for a damaged keystore, or one without a public key.
 fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
     let json = read_or_empty(path);
     match Keystore::from_json(&json) {

@@ -187,11 +187,10 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // After `exit drop`, the running node keeps the old signature in memory and ignores this submission as a duplicate. So write the file
-    // here.
+    // After `exit drop`, the running node ignores this submission as a duplicate. So store the exit on disk ourselves; the node might not
+    // publish it until it restarts.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
-        // The running node ignores a signature that it has seen before, so it may publish the exit only after a restart.
         eprintln!(
             "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
         );

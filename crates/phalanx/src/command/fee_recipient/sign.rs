@@ -81,8 +81,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows the changes. On a terminal, asks for confirmation unless `--yes` is given. Without a terminal, a switch back to a former fee
-/// recipient fails unless `--yes` is given.
+/// Shows the changes and asks for confirmation; `--yes` skips the question. Without a terminal, goes ahead, except that a return to a
+/// former fee recipient needs `--yes`.
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

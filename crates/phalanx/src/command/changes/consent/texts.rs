@@ -89,7 +89,7 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
 
 /// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
 ///
-/// `--yes` skips the review, and a short ID could match a forged suggestion. So the message gives a longer ID for use with `--yes`.
+/// The command with `--yes` gets a longer ID: it skips the review, so nobody would notice a forged suggestion with the same short ID.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
