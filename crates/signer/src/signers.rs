@@ -10,6 +10,7 @@ use custody::{Signer, SignerError, SigningOrder};
 use eth::{SignatureBytes, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
+use tokio::sync::watch;
 
 use crate::Assignment;
 
@@ -77,14 +78,12 @@ impl Signers {
         let mut results = unsigned(&order);
         let mut open: Vec<usize> = (0..results.len()).collect();
         let mut pause = FIRST_PAUSE;
+        let mut end = order.until();
         loop {
-            for (place, result) in
-                open.iter().zip(self.sign_once(order.copy_subset(&open, order.until())).await)
-            {
+            for (place, result) in open.iter().zip(self.sign_once(order.copy_subset(&open, end)).await) {
                 results[*place] = result;
             }
             open.retain(|place| results[*place].as_ref().is_err_and(may_pass));
-            let mut end = order.until();
             if results.iter().any(Result::is_ok) {
                 end = end.min(began + HELD_BACK);
             }
@@ -104,14 +103,10 @@ impl Signers {
             let parts = order.split(|key| assigned.get(key)).into_iter();
             parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
         };
-        let has_answering_signer = parts.iter().any(|(holders, _)| self.is_any_answering(holders));
-        let signed = join_all(parts.into_iter().map(|(holders, (places, mut part))| async move {
-            // All signatures of an order leave together, so a signer that hangs must not hold up those that answer.
-            if has_answering_signer && !self.is_any_answering(&holders) {
-                let every_message: Vec<usize> = (0..places.len()).collect();
-                part = part.copy_subset(&every_message, part.until().min(Instant::now() + HELD_BACK));
-            }
-            places.into_iter().zip(self.sign_in_turn(holders, part).await)
+        let has_signature = &watch::Sender::new(false);
+        let signed = join_all(parts.into_iter().map(|(holders, (places, part))| async move {
+            let signatures = self.sign_part(holders, part, has_signature).await;
+            places.into_iter().zip(signatures)
         }));
         for (place, signature) in signed.await.into_iter().flatten() {
             results[place] = signature;
@@ -119,8 +114,34 @@ impl Signers {
         results
     }
 
-    fn is_any_answering(&self, holders: &[usize]) -> bool {
-        holders.iter().any(|position| self.signers[*position].is_answering())
+    /// Signs one part of an order. All parts share `has_signature`, which becomes true with the first signature of any part.
+    ///
+    /// The signatures of an order leave together. So signers that have stopped answering are given up on once other signatures have waited
+    /// for [`HELD_BACK`].
+    async fn sign_part(
+        &self,
+        holders: Vec<usize>,
+        part: SigningOrder,
+        has_signature: &watch::Sender<bool>,
+    ) -> Signatures {
+        let is_any_answering = holders.iter().any(|position| self.signers[*position].is_answering());
+        let (first_holder, message_count) = (holders[0], part.messages().len());
+        let others_have_waited = async {
+            // The sender outlives this wait, so the wait cannot fail.
+            let _ = has_signature.subscribe().wait_for(|has_one| *has_one).await;
+            tokio::time::sleep(HELD_BACK).await;
+        };
+        let signatures = tokio::select! {
+            signatures = self.sign_in_turn(holders, part) => signatures,
+            () = others_have_waited, if !is_any_answering => {
+                let timed_out = || Err(SignerError::TimedOut { signer: self.signers[first_holder].name() });
+                std::iter::repeat_with(timed_out).take(message_count).collect()
+            }
+        };
+        if signatures.iter().any(Result::is_ok) {
+            has_signature.send_replace(true);
+        }
+        signatures
     }
 
     /// Asks these signers one after the other, each for what is still unsigned. One that was only cut short is asked again later,
