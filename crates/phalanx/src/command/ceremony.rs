@@ -22,15 +22,20 @@ use crate::command::run::{check_nickname, external_addresses};
 use crate::signals::StopSignals;
 
 /// Takes part in a ceremony until it is over, and shows its progress. Then imports the keystores into the validator
-/// client, if one is given.
-pub(crate) fn take_part(options: Options, keymanager: &KeymanagerFlags) -> anyhow::Result<Option<Lock>> {
-    take_part_until(options, keymanager, |_| false)
+/// client, if one is given. `complete_directory` gets the new lock before the import, so that a failed import cannot skip it.
+pub(crate) fn take_part(
+    options: Options,
+    keymanager: &KeymanagerFlags,
+    complete_directory: impl FnOnce(&Lock),
+) -> anyhow::Result<Option<Lock>> {
+    take_part_until(options, keymanager, complete_directory, |_| false)
 }
 
 /// Like [`take_part`]. This node leaves as soon as `can_leave` says so of its progress.
 pub(crate) fn take_part_until(
     options: Options,
     keymanager: &KeymanagerFlags,
+    complete_directory: impl FnOnce(&Lock),
     mut can_leave: impl FnMut(&Progress) -> bool + Send,
 ) -> anyhow::Result<Option<Lock>> {
     let runtime = runtime()?;
@@ -62,6 +67,9 @@ pub(crate) fn take_part_until(
         let done = ceremony::run(options, &mut report, stop).await;
         display.end();
         let lock = done?;
+        if let Some(lock) = &lock {
+            complete_directory(lock);
+        }
         if let Some(manager) = manager.filter(|_| lock.is_some()) {
             manager.import((&keystores, passphrase.as_ref()), |_| true).await.with_context(|| {
                 format!(

@@ -22,7 +22,7 @@ use crate::terminal;
 pub(crate) fn run(arguments: Dkg) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
     let output = arguments.output_dir.clone();
-    let lock = ceremony::take_part(options(&arguments)?, &arguments.ceremony.keymanager)?;
+    let lock = ceremony::take_part(options(&arguments)?, &arguments.ceremony.keymanager, |_| {})?;
     print_result(&lock.context("a new cluster has a lock")?, &output, &arguments)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,7 @@
 //! `phalanx edit`: changes a running cluster.
 
+mod carry_over;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -63,7 +65,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     if let Some(lock) = plan.running_lock() {
         terminal::warn(super::exit::record::read(&common.node).in_words(lock, |_| true));
     }
-    let made = ceremony::take_part(options, &common.ceremony.keymanager)?;
+    let (old, new) = (common.node.data(), DataDirectory::at(&common.output_dir));
+    let copy_files = |lock: &Lock| carry_over::copy_files(lock, &old, &new);
+    let made = ceremony::take_part(options, &common.ceremony.keymanager, copy_files)?;
     if let Some(lock) = &made {
         // The change is made, so the operator gets its result whatever happens here.
         if let Err(error) = fee_recipient::report_after_edit(lock, common) {
@@ -72,54 +76,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
                 terminal::in_full(&error)
             );
         }
-        if let Err(error) = keep_chain(lock, common) {
-            eprintln!("warning: copy chain.json from beside the ledger into the new directory: {error}");
-        }
-        if let Err(error) = keep_exit_record(common) {
-            eprintln!(
-                "warning: copy {} from beside the ledger into the new directory: {error}",
-                names::EXIT_RECORD
-            );
-        }
-        let (old, new) = (common.node.data(), DataDirectory::at(&common.output_dir));
-        if let Err(error) = store::exits::copy_to_changed_cluster(&old, &new) {
-            eprintln!(
-                "warning: repeat any `phalanx exit drop` in the new directory, and copy {} into it: {error}",
-                names::COMPLETE_EXITS
-            );
-        }
-        if let Err(error) = keep_builders(&old, &new) {
-            eprintln!(
-                "warning: copy {} from beside the ledger into the new directory: {error}",
-                names::BUILDERS
-            );
-        }
     }
     print_result(made.as_ref(), &plan, common)?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Brings the chain's stored constants into the new directory, whose node would otherwise take them from a beacon node anew.
-fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<store::Error>> {
-    let old = ChainFile::of(&common.node.data());
-    if let Some(known) = old.known(lock.definition.fork_version)?.filter(|_| old.path().exists()) {
-        ChainFile::of(&DataDirectory::at(&common.output_dir)).write(&known)?;
-    }
-    Ok(())
-}
-
-/// Signatures of exits outlast the key shares, so the new directory has to know who holds them.
-fn keep_exit_record(common: &EditFlags) -> Result<(), Box<store::Error>> {
-    let record = store::exit_record::read(&common.node.data())?;
-    Ok(store::exit_record::add(&DataDirectory::at(&common.output_dir), &record)?)
-}
-
-/// Every operator starts with a new directory, so no peer would know the list of builders unless it is copied.
-fn keep_builders(old: &DataDirectory, new: &DataDirectory) -> Result<(), Box<store::Error>> {
-    if old.path(names::BUILDERS).exists() && !new.path(names::BUILDERS).exists() {
-        store::builders::write(new, &store::builders::read(old))?;
-    }
-    Ok(())
 }
 
 fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {

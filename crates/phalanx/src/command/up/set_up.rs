@@ -140,7 +140,7 @@ pub(super) fn make_keys(
     place.write_definition(&agreement.definition)?;
     configuration::write(place, &agreement.peers, &agreement.relays, &arguments.run)?;
     let options = ceremony_options(arguments, place, (agreement, key), passphrase)?;
-    let made = take_part_until(options, &no_client(), needs_nothing_more()).map_err(|error| {
+    let made = take_part_until(options, &no_client(), |_| {}, needs_nothing_more()).map_err(|error| {
         match (error.downcast_ref().and_then(ceremony::end_of_set_up), &mut role) {
             (Some(why), Role::First(first)) => first.end(why).into(),
             (Some(why), Role::Other(other)) => other.end(why).into(),

@@ -1,0 +1,59 @@
+//! Copies the files that outlast a change from the old data directory into the new one.
+
+use cluster::Lock;
+use store::chain_file::ChainFile;
+use store::exits::{self, ExitStore};
+use store::{DataDirectory, directory, exit_record, names};
+
+/// Copies all such files. The change is already made, so a failure is only a warning that says what to copy by hand.
+pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) {
+    if let Err(error) = exits::copy_to_changed_cluster(old, new) {
+        eprintln!(
+            "warning: repeat any `phalanx exit drop` in the new directory, and copy {} into it: {error}",
+            names::COMPLETE_EXITS
+        );
+    }
+    if !ExitStore::complete(new).by_validator().is_empty() {
+        eprintln!(
+            "warning: the new node publishes the exits in {}. To drop one, run `phalanx exit drop` in both directories",
+            new.path(names::COMPLETE_EXITS).display()
+        );
+    }
+    let results = [
+        (names::CHAIN, copy_chain(lock, old, new)),
+        (names::EXIT_RECORD, copy_exit_record(old, new)),
+        (names::BUILDERS, copy_builders(old, new)),
+    ];
+    for (name, result) in results {
+        if let Err(error) = result {
+            eprintln!("warning: copy {name} from beside the ledger into the new directory: {error}");
+        }
+    }
+}
+
+/// Without the chain's stored constants, the new node would take them from a beacon node anew.
+fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
+    let old_file = ChainFile::of(old);
+    if !old_file.path().exists() {
+        return Ok(());
+    }
+    if let Some(known) = old_file.known(lock.definition.fork_version)? {
+        ChainFile::of(new).write(&known)?;
+    }
+    Ok(())
+}
+
+/// Signatures of exits outlast the key shares, so the new directory has to know who holds them.
+fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
+    let record = exit_record::read(old)?;
+    Ok(exit_record::add(new, &record)?)
+}
+
+/// Every operator starts with a new directory, so no peer would know the list of builders unless it is copied.
+fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
+    let (from, to) = (old.path(names::BUILDERS), new.path(names::BUILDERS));
+    if from.exists() && !to.exists() {
+        directory::replace_file(&to, &std::fs::read(from)?, 0o644)?;
+    }
+    Ok(())
+}
