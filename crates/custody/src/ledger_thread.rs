@@ -222,7 +222,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         // `reconcile` stores `seen`, and returns the validators whose records are, or might be, older. Keep only the doubtful ones; the
         // others are already in `unreported`.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
-        let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_certain());
+        let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_ledger_behind());
         self.unreported.extend(possibly_behind);
         for (key, mark) in seen {
             raise_watermark(&mut self.watermarks, key, mark);

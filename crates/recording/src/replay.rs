@@ -432,7 +432,7 @@ fn shown(input: &Input) -> String {
         Input::FastForwarded(Ok(behind)) => {
             format!(
                 "the ledger was behind for {} validators",
-                behind.iter().filter(|one| one.is_certain()).count()
+                behind.iter().filter(|one| one.is_ledger_behind()).count()
             )
         }
         Input::FastForwarded(Err(refusal)) => format!("the ledger cannot be moved forward: {refusal}"),

@@ -278,7 +278,7 @@ impl<S: Store> Ledger<S> {
     /// process's watermarks, as peers report them. Unknown validators are ignored.
     ///
     /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result has two groups of
-    /// validators, in this order. [`Behind::is_certain`] is true only for the first group.
+    /// validators, in this order. [`Behind::is_ledger_behind`] is true only for the first group.
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
@@ -291,7 +291,7 @@ impl<S: Store> Ledger<S> {
     pub fn reconcile(&mut self, seen: &[(GroupKey, Watermark)]) -> Result<Vec<Behind>, Error> {
         self.require_open()?;
         let (behind, others): (Vec<_>, Vec<_>) =
-            self.compare_with_inherited(seen).partition(Behind::is_certain);
+            self.compare_with_inherited(seen).partition(Behind::is_ledger_behind);
         let mut batch = Batch::default();
         for validator in &behind {
             let Some(history) = self.histories.get(&validator.key) else { continue };
@@ -322,13 +322,13 @@ impl<S: Store> Ledger<S> {
     /// Unlike [`behind`](Ledger::behind), this ignores this process's own records, which could be higher and hide the gap.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
-        comparisons.filter(Behind::is_certain).collect()
+        comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
     /// Compares `seen`, the watermarks of this node's other processes, with the [`Inherited`] watermarks. Ignores this process's own
     /// records, which could be higher and hide a gap.
     ///
-    /// Returns one comparison per known validator in `seen`; [`Behind::is_certain`] says whether the ledger lags.
+    /// Returns one comparison per known validator in `seen`; [`Behind::is_ledger_behind`] says whether the ledger lags.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -340,7 +340,7 @@ impl<S: Store> Ledger<S> {
         for &(key, watermark) in seen {
             let Some(history) = self.histories.get(&key) else { continue };
             let comparison = Behind { key, ledger: history.watermark(), seen: watermark };
-            if comparison.is_certain() {
+            if comparison.is_ledger_behind() {
                 behind.push(comparison);
             }
         }

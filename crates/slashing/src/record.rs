@@ -69,7 +69,7 @@ pub struct Behind {
 
 impl Behind {
     /// Whether it is certain that the ledger is behind: `seen` has a higher source, target or slot than the ledger.
-    pub fn is_certain(&self) -> bool {
+    pub fn is_ledger_behind(&self) -> bool {
         self.seen.exceeds(self.ledger)
     }
 }

@@ -530,7 +530,7 @@ impl Trust {
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
-            validator.is_certain() && self.claims.values().any(|claim| exceeds_ledger(claim, validator))
+            validator.is_ledger_behind() && self.claims.values().any(|claim| exceeds_ledger(claim, validator))
         });
         let mut claimants = Vec::new();
         for (peer, claim) in &self.claims {
