@@ -3,13 +3,15 @@
 use crate::program::{phalanx, run};
 
 /// The commands with their arguments.
-pub(crate) const COMMANDS: [&[&str]; 68] = [
+pub(crate) const COMMANDS: [&[&str]; 70] = [
     &["backup"],
     &["restore"],
     &["up"],
     &["run"],
     &["suggest", "fee-recipient"],
+    &["suggest", "builders"],
     &["suggest", "exit"],
+    &["suggest", "exit-files"],
     &["suggest", "validators"],
     &["suggest", "new-shares"],
     &["suggest", "replace-operator"],
