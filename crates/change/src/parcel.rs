@@ -63,7 +63,7 @@ impl Generation {
 
     /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
     ///
-    /// `self` is the generation of the restored lock. Returns `None` if nothing shows that this lock was replaced.
+    /// `self` is the generation of the restored lock. Returns `None` if there is no newer parcel, and no proof that this lock was replaced.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.

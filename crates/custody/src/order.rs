@@ -96,7 +96,7 @@ impl OrderedMessage {
     /// Returns the ledger entry (*item*) that a permit must list before this message is signed. Only attestations and full blocks have an
     /// item.
     ///
-    /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. So it never gets a permit, and is never
+    /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. It still needs a permit, so it is never
     /// signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {

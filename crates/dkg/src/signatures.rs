@@ -56,7 +56,7 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decoding is slow. Once this node has signed it has nothing else to do, so it decodes on arrival.
+    /// Decoding is slow. Once this node has signed it has nothing else to do, so it decodes the quorum's sets on arrival.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();

@@ -298,8 +298,8 @@ impl RollbackCheck {
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
-        // For the status only: note whether the refused attestation needs a later justified source. With its present source, it could
-        // surround an attestation that the ledger has lost.
+        // Note whether the refused attestation needs a later justified source. With its present source, it could surround an attestation
+        // that the ledger has lost.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }

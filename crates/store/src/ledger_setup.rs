@@ -237,7 +237,7 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // A node that finds a ledger skips the doppelganger check. This function creates the ledger, so it must request the check.
+    // A node that finds a ledger runs the doppelganger check only on request. This function creates the ledger, so it makes that request.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
@@ -406,7 +406,9 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first validator that no `declared` file lists. A file that cannot be renamed does not count, because it is never imported.
+/// Returns the first validator that no `declared` file lists.
+///
+/// A file that cannot be renamed does not count. Otherwise a lost ledger would be rebuilt from that outdated file.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {

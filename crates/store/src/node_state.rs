@@ -17,7 +17,7 @@ impl DataDirectory {
         NodeState::of(Markers {
             // If the operator has left the cluster, the hash of its last lock.
             left: left_lock(self),
-            // Key shares that no process has used yet, with their first epoch.
+            // If no process has used the new key shares yet: the hash of their lock, and the last epoch of the old shares.
             unused: UnusedSharesMarker::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),

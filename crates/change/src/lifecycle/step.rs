@@ -35,7 +35,7 @@ pub enum Action {
     /// blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
     /// Tell the engine which peers might know of newer key shares. Attestations from these peers do not prove that restored shares are
-    /// valid. Sent whenever the set changes.
+    /// valid. This action is sent when the set changes, and is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,

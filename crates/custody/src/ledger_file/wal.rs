@@ -15,7 +15,7 @@ pub(super) enum Wal {
     Empty,
     /// The log has intact commits, possibly followed by one interrupted transaction.
     Sound,
-    /// A frame is damaged. SQLite would drop its commit and all later ones.
+    /// A frame before the last transaction is damaged. SQLite would drop completed commits.
     Damaged,
     /// The header is damaged. SQLite would drop the whole log.
     HeaderDamaged,

@@ -366,6 +366,8 @@ impl Trust {
     }
 
     /// Returns the time since which every peer has been recording our signatures, or `None` if that is unknown for any peer.
+    ///
+    /// A later signature is on record if it has reached even one honest peer, so broken links to the other peers do not matter.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -375,7 +377,7 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns a time by which the previous process had surely ended, once known. If the clock was behind at startup, that can be later
+    /// Returns the time by which the previous process is assumed to have ended. If the clock was behind at startup, that time can be later
     /// than `assumed_process_end`.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;

@@ -14,8 +14,8 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. Nor can a request promise or withdraw the old key
-/// shares' last epoch: only a ceremony does that.
+/// No request returns a secret, or approves a change or an exit in the operator's name. A request can make the key shares expire
+/// sooner, but never later. Only a ceremony can promise a last epoch to the peers, or withdraw that promise.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.

@@ -188,7 +188,7 @@ impl Backup {
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
         // Open the parcel only to check it. The restored node decrypts it again.
         recovering.open(parcel, new_lock)?;
-        // Store the parcel as if the operator had supplied it by hand.
+        // The `BROUGHT_*` files hold what the operator has supplied by hand.
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())

@@ -26,7 +26,8 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// Signing is allowed once the ledger's floor (second field) covers the highest signatures it might have lost (first field).
+    /// The node may sign only above the highest signatures that the ledger might have lost (first field). It must also wait until the
+    /// ledger's stored floor (second field) covers those signatures.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,

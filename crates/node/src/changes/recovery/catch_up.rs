@@ -56,7 +56,7 @@ impl CatchUp {
         self.context.ends.watch().borrow().end().is_some()
     }
 
-    /// Whether the parcel with this `label` is for a newer lock than this node's.
+    /// Whether the parcel with this `label` is for a newer lock that this node may switch to.
     fn is_newer(&self, label: &Label) -> bool {
         // If the peers have proven a last epoch for our shares, the parcel's shares must begin after it.
         let proven_last_epoch = self.context.ends.watch().borrow().last_epoch();
