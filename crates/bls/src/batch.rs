@@ -31,14 +31,15 @@ pub struct Claim<'a> {
 
 /// Verifies many signatures together. Returns the decoded signature for each valid claim, and `None` for each invalid claim.
 ///
-/// Claims with one signing root need two pairings in total, and each further root adds one pairing. `seed` must be fresh cryptographic
-/// randomness for every call. An attacker who can predict the seed can make two invalid signatures cancel out.
+/// If all claims have the same signing root, the check needs two pairings. Each further root adds one pairing. `seed` must be fresh
+/// cryptographic randomness for every call. An attacker who can predict the seed can make two invalid signatures cancel out.
 pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signature>> {
     let results = verify_batch_with_hashes(claims, seed);
     results.into_iter().map(|result| result.map(|(signature, _)| signature)).collect()
 }
 
-/// Like [`verify_batch`], but also returns the hash-to-curve point of each valid claim's root, for reuse when the signatures are combined.
+/// Like [`verify_batch`], but also returns each valid claim's root, hashed to the curve. The caller can reuse these hashes to combine the
+/// signatures.
 pub fn verify_batch_with_hashes(
     claims: &[Claim<'_>],
     seed: [u8; 32],

@@ -25,7 +25,7 @@ pub struct Item<'a> {
     pub root: [u8; 32],
     /// The signing root hashed to the curve, if the caller has already computed that point.
     pub hashed: Option<&'a HashedMessage>,
-    /// The partial signatures, in any order. A share can appear more than once. Its invalid signatures are skipped.
+    /// The partial signatures, in any order. The list may have several signatures for the same share. The invalid ones are skipped.
     pub partials: &'a [PartialSignature],
 }
 
@@ -105,8 +105,8 @@ struct Combination<'a> {
     threshold: u8,
     tasks: Vec<Task<'a>>,
     verifier: Verifier<'a>,
-    /// For each set of available shares, the quorum that is fastest to interpolate, or `None` if the set has too few shares. This cache
-    /// pays off because most items of a batch have the same set.
+    /// Maps each set of available shares to the quorum that is fastest to interpolate. The value is `None` if the set has too few shares.
+    /// Most items of a batch have the same set, so this cache saves work.
     quorums: BTreeMap<Vec<ShareIndex>, Option<Quorum>>,
 }
 
@@ -163,7 +163,7 @@ impl<'a> Combination<'a> {
         failed.iter().map(|candidate| candidate.task).collect()
     }
 
-    /// Combines the partial signatures of each task, using only those with the given `status`. Skips a task that has too few of them to
+    /// Combines the partial signatures of each task, using only those with the given `status`. Skips a task if those signatures do not
     /// reach the threshold.
     fn combine_partials(&mut self, task_indices: &[usize], status: PartialStatus) -> Vec<Candidate> {
         let mut combined_tasks = Vec::with_capacity(task_indices.len());

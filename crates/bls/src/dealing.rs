@@ -138,7 +138,7 @@ impl Commitment {
     /// Returns the commitment to the new polynomial of a resharing. Each coefficient is interpolated at 0 from the old members'
     /// commitments.
     ///
-    /// `dealt` must hold the commitments of a threshold of different members, and these commitments must have the same length.
+    /// `dealt` must hold a threshold of commitments, each from a different member. All commitments must have the same length.
     ///
     /// # Errors
     /// The same errors as for [`Commitment::sum`].

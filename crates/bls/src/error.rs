@@ -6,7 +6,7 @@ use blst::BLST_ERROR;
 
 use crate::ShareIndex;
 
-/// A key, a signature or a sharing is invalid. The source of the bytes or numbers is at fault.
+/// A key, a signature, a threshold or a set of key shares is invalid. The fault lies in the input, such as a keystore or a peer's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The bytes are not a secret key.

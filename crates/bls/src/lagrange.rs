@@ -13,14 +13,14 @@ use crate::native::points::{Curve, SCALAR_BITS};
 /// The measured cost of one multiplication by 1/denominator, in point additions.
 const DIVISION_COST: u32 = 200;
 
-/// The maximum number of subsets that the search for the cheapest quorum tries before it takes the best subset so far.
+/// The search for the cheapest quorum tries at most this many subsets. Then it takes the best subset so far.
 const MAX_SUBSETS: usize = 256;
 
-/// Precomputed weights that interpolate from a fixed set of shares to one x-coordinate.
+/// Precomputed Lagrange weights for a fixed set of shares. They interpolate the value at one x-coordinate.
 pub(crate) enum Lagrange {
     /// λᵢ = weightᵢ / denominator.
     Small { weights: Vec<i64>, denominator: i64 },
-    /// The weights λᵢ modulo the group order, for sets whose integer weights would be too large.
+    /// The weights λᵢ modulo the group order. Used when the weights would be too large as plain integers.
     Wide { weights: Vec<Scalar> },
 }
 
@@ -33,8 +33,8 @@ impl Lagrange {
         }
     }
 
-    /// Computes the weights 1, `x`, `x`², and so on, which evaluate a polynomial at `x` from its `count` coefficients. These are not
-    /// Lagrange weights, but they are applied in the same way.
+    /// Computes `count` weights: 1, `x`, `x`², and so on. Applying them to a polynomial's coefficients gives its value at `x`. These are
+    /// not Lagrange weights, but they are applied in the same way.
     pub(crate) fn powers_of(x: u8, count: usize) -> Lagrange {
         let next_power = |weight: &i64| {
             weight.checked_mul(x.into()).filter(|next| next.unsigned_abs() < Digits::MAGNITUDE_LIMIT)
@@ -54,8 +54,8 @@ impl Lagrange {
         self.interpolate::<C>(points)
     }
 
-    /// Returns a polynomial's value at the x-coordinate for which these weights were computed. `points` are the polynomial's known values,
-    /// in the order of the weights.
+    /// Evaluates a polynomial from its known values, `points`. These must be in the same order as the weights. The x-coordinate of the
+    /// result was fixed when the weights were computed.
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
@@ -66,8 +66,8 @@ impl Lagrange {
         }
     }
 
-    /// Whether the polynomial through `points` has the value `claimed` at the x-coordinate for which these weights were computed. This
-    /// check needs no division, so it is cheaper than interpolating.
+    /// Whether the polynomial through `points` has the value `claimed` at x. Here x is the coordinate that these weights were computed for.
+    /// This check needs no division, so it is cheaper than interpolating.
     pub(crate) fn passes_through<C: Curve>(&self, points: &[C::Affine], claimed: &C::Affine) -> bool {
         // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. For `Lagrange::Wide`, the denominator is 1.
         let mut points = points.to_vec();
@@ -102,7 +102,8 @@ impl Lagrange {
     }
 }
 
-/// A set of exactly `threshold` shares, with the weights that interpolate their values to x = 0. This is not the quorum of consensus.
+/// A set of exactly `threshold` shares, with the weights that interpolate their values to x = 0. Do not confuse this type with a quorum in
+/// the consensus protocol.
 pub(crate) struct Quorum {
     pub(crate) shares: Vec<ShareIndex>,
     pub(crate) lagrange: Lagrange,
@@ -112,8 +113,8 @@ impl Quorum {
     /// Picks the `threshold` shares that are cheapest to interpolate. The shares in `available` must be distinct. Returns `None` if there
     /// are too few shares.
     ///
-    /// The search stops at the first subset that is cheaper to interpolate than a single division of a point would be. A better subset
-    /// could not repay the search.
+    /// The search stops as soon as a subset costs less than one division of a point. Searching further would take more time than it could
+    /// save.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {
@@ -289,7 +290,7 @@ impl Iterator for Subsets<'_> {
         let unchosen_count = self.all.len() - positions.len();
         // The position at `index` must leave room for the later positions, so it can be at most `index + unchosen_count`.
         let can_increase = |index: &usize| positions[*index] < index + unchosen_count;
-        // Increase the last position that can increase. Put all later positions directly after it.
+        // Increment the rightmost position that still has room. Reset the later positions to the consecutive values that follow it.
         if let Some(moving) = (0..positions.len()).rev().find(can_increase) {
             let start = positions[moving] + 1;
             for (step, position) in positions[moving..].iter_mut().enumerate() {

@@ -9,13 +9,13 @@ use crate::native::points::{self, Curve, G2};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{SecretKey, Signature};
 
-/// The number of keys at which precomputing a table of the message's multiples becomes faster than signing with each key alone.
+/// With at least this many keys, it is faster to precompute a table of the message's multiples than to sign with each key separately.
 const MIN_KEYS_FOR_TABLE: usize = 20;
 
 /// A message hashed to a point of G2 (RFC 9380).
 ///
-/// Hashing is half the work of signing. Keeping the point saves time when many keys sign one message, or a signer verifies its own
-/// signature.
+/// Hashing is half the work of signing. Keeping the point saves time when many keys sign one message. It also helps when a signer verifies
+/// its own signature.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct HashedMessage(pub(crate) blst_p2_affine);
 
@@ -32,7 +32,7 @@ impl HashedMessage {
         G2::to_affine(&points).into_iter().map(HashedMessage).collect()
     }
 
-    /// Returns the hashed point as a [`Signature`]. The point equals the message's signature by the secret key 1.
+    /// Returns the hashed point as a [`Signature`]. Signing the message with a secret key of value 1 would give the same point.
     pub fn to_point(&self) -> Signature {
         Signature(self.0.into())
     }

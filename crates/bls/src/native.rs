@@ -86,8 +86,8 @@ impl Drop for Scalar {
 /// A big-endian integer of any length, modulo r.
 pub(crate) fn reduce_big_endian(bytes: &[u8]) -> blst_scalar {
     let mut out = blst_scalar::default();
-    // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar. The ignored return value says whether the result
-    // is zero, which callers check where it matters.
+    // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar. The return value only says whether the scalar is
+    // zero, and is ignored. Callers check for zero where it matters.
     unsafe { blst_scalar_from_be_bytes(&mut out, bytes.as_ptr(), bytes.len()) };
     out
 }
@@ -100,7 +100,7 @@ pub(crate) fn reduce_little_endian(bytes: &[u8]) -> blst_scalar {
     out
 }
 
-/// The hash of a message as a number modulo r (RFC 9380, `hash_to_field` with 48 bytes), under a domain separation tag.
+/// Hashes a message to a number modulo r (RFC 9380, `hash_to_field` with 48 bytes). `tag` is the domain separation tag.
 pub(crate) fn hash_to_scalar(message: &[u8], tag: &[u8]) -> blst_scalar {
     // `hash_to` returns `None` only if the hash is zero, and no such message is known.
     blst_scalar::hash_to(message, tag).unwrap_or_default()

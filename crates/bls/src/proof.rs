@@ -3,8 +3,8 @@
 //!
 //! The challenge is the hash of `dealer ‖ 0 ‖ A₀ ‖ R`, where A₀ is the commitment's first point and R is the public nonce.
 //!
-//! The zero byte is FROST's context. A context normally binds a proof to one ceremony, but on the wire the context is always 0
-//! (docs/protocol/wire.md 6.4). The signed broadcast that carries the proof provides that binding instead.
+//! The zero byte is FROST's context, which normally binds a proof to one ceremony. In our protocol the context is always 0
+//! (docs/protocol/wire.md 6.4). Instead, the proof travels in a signed broadcast, and that broadcast is bound to the ceremony.
 
 use blst::blst_p1_affine;
 use zeroize::Zeroizing;
@@ -63,7 +63,8 @@ pub fn are_proved(dealer: ShareIndex, claims: &[(&Commitment, &Proof)]) -> Vec<b
     results
 }
 
-/// Returns the unevaluated terms of the proof's public nonce R = response·G − challenge·A₀. A₀ is the commitment's first point.
+/// Returns the two terms of R = response·G − challenge·A₀, without computing them. R is the proof's public nonce. A₀ is the commitment's
+/// first point.
 fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     let zero = Scalar::from_u64(0);
     let point = commitment.constant().0.into();

@@ -81,7 +81,7 @@ impl GroupPublicKey {
     }
 }
 
-/// The key of one share of a validator, under which one member's partial signatures verify.
+/// The public key of one key share of a validator. It is used to verify one member's partial signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharePublicKey(pub PublicKey);
 

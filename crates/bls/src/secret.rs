@@ -10,7 +10,7 @@ use crate::native::{self, Scalar, multiples};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{Error, PublicKey, Signature};
 
-/// The number of random bytes per key. Reduced modulo the group order, 48 bytes have a bias of at most 2⁻¹²⁸.
+/// The number of random bytes per key. The bytes are reduced modulo the group order. With 48 bytes, the resulting bias is at most 2⁻¹²⁸.
 const UNIFORM_BYTES: usize = 48;
 
 /// A secret key, which is either a validator's whole key or one share. The key is erased when dropped, and never printed.
@@ -18,7 +18,7 @@ const UNIFORM_BYTES: usize = 48;
 pub struct SecretKey(pub(crate) min_pk::SecretKey);
 
 impl SecretKey {
-    /// The key with these 32 bytes, big-endian, as keystores hold it (EIP-2335).
+    /// Decodes a secret key from 32 big-endian bytes, the format used in keystores (EIP-2335).
     ///
     /// # Errors
     /// [`Error::SecretKey`]: the number is zero, or not below the group order.
@@ -26,7 +26,7 @@ impl SecretKey {
         min_pk::SecretKey::from_bytes(bytes).map(SecretKey).map_err(|_| Error::SecretKey)
     }
 
-    /// A key drawn from `randomness`, which must fill its argument with bytes nobody can predict.
+    /// Generates a random key. `randomness` must fill its argument with unpredictable bytes.
     ///
     /// # Errors
     /// [`Error::Randomness`]: `randomness` is broken, or filled in nothing.
@@ -75,7 +75,7 @@ impl SecretKey {
         PublicKey::from_projective(&point).expect("no secret is a multiple of the group order")
     }
 
-    /// Signs a message, in Ethereum a signing root of 32 bytes.
+    /// Signs a message. In Ethereum, the message is a 32-byte signing root.
     pub fn sign(&self, message: &[u8]) -> Signature {
         Signature(self.0.sign(message, DOMAIN_SEPARATION_TAG, &[]))
     }

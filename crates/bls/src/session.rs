@@ -1,7 +1,8 @@
 //! Operations of a ceremony's ephemeral keys: Diffie-Hellman key agreement, and signatures with a separate domain separation tag.
 //!
-//! The tag is that of the basic scheme (draft-irtf-cfrg-bls-signature, section 4.2.1), as docs/protocol/wire.md 6.5 requires. So a
-//! ceremony's signature never verifies on the beacon chain, and a beacon chain signature never verifies in a ceremony.
+//! As docs/protocol/wire.md 6.5 requires, the signatures use the tag of the basic scheme (draft-irtf-cfrg-bls-signature, section 4.2.1).
+//! The beacon chain uses a different tag. So a ceremony's signature never verifies on the beacon chain, and a beacon chain signature never
+//! verifies in a ceremony.
 
 use blst::BLST_ERROR;
 use zeroize::Zeroizing;

@@ -26,8 +26,8 @@ pub fn split(
         .collect()
 }
 
-/// Reconstructs a secret key from its shares. Fewer shares than the threshold give a wrong key without an error, so the caller must compare
-/// the result's public key with the group key.
+/// Reconstructs a secret key from its shares. With fewer shares than the threshold, the result is a wrong key and not an error. So the
+/// caller must compare the result's public key with the group key.
 ///
 /// # Errors
 /// There are no shares, a share is given twice, or the result is zero.

@@ -15,8 +15,8 @@ pub(crate) const DOMAIN_SEPARATION_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256
 /// The measured cost of decoding a signature, in point additions.
 const DECODING_COST: u32 = 25;
 
-/// A point of G2 that is known to be in the prime order subgroup and not the identity. The type does not imply that the signature has been
-/// verified.
+/// A point of G2. The point is always in the prime-order subgroup, and is never the identity. The type does not imply that the signature
+/// has been verified.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Signature(pub(crate) min_pk::Signature);
 
@@ -41,8 +41,8 @@ impl Signature {
         self.0.serialize()
     }
 
-    /// Decodes the uncompressed form without a subgroup check, so the source must be trusted. Returns `None` if the point is not on the
-    /// curve.
+    /// Decodes an uncompressed point. There is no subgroup check, so `bytes` must come from a trusted source. Returns `None` if the point
+    /// is not on the curve.
     pub fn from_trusted(bytes: &[u8; 192]) -> Option<Signature> {
         min_pk::Signature::deserialize(bytes).ok().map(Signature)
     }
@@ -89,7 +89,7 @@ impl PartialSignature {
         PartialSignature { share, point: signature.0 }
     }
 
-    /// Returns the index of the share that supposedly made this signature (not verified).
+    /// Returns the index of the share that this signature claims to come from. The claim is not verified.
     pub fn share(&self) -> ShareIndex {
         self.share
     }
@@ -131,8 +131,8 @@ impl fmt::Debug for PartialSignature {
 /// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
 /// same shares.
 ///
-/// When it is cheaper, this function interpolates the expected signature from the list, and skips decoding if the expected bytes equal the
-/// given bytes. In a cluster of four, this is four times as fast as decoding.
+/// This function interpolates the expected signature from the list, if that is cheaper than decoding. If the expected bytes equal the given
+/// bytes, decoding is skipped. In a cluster of four, interpolating is four times as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

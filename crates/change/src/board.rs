@@ -1,4 +1,4 @@
-//! The suggested changes of one cluster lock, and the rules for approving them and carrying them out.
+//! The changes that operators have suggested for one cluster lock. This module also has the rules for approving and applying a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::refusal::Refusal;
 use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 
-/// What a node has to do for a suggestion. The board keeps returning an action until it is told the result.
+/// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Call [`Board::release`] to send the partial signatures that the operator made when approving.
@@ -33,8 +33,8 @@ pub enum Action {
 ///
 /// A method that signs a statement also adds it to the board. The caller must store the statement before any peer gets it.
 ///
-/// The board accepts a suggestion before its approvals, and the approvals before the signatures. [`Kind`] sorts in that order. So after a
-/// restart, the caller sorts the stored statements by kind, and passes them to a new board.
+/// Statements must reach the board in this order: the suggestion, then its approvals, then the signatures. [`Kind`] sorts in that order. So
+/// after a restart, the caller sorts the stored statements by kind, and passes them to a new board.
 #[derive(Clone)]
 pub struct Board {
     lock: Arc<Lock>,
@@ -93,9 +93,9 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports of a new lock, sorted so that the most-reported change comes last.
+    /// Returns the operators' reports that a change has produced a new lock. The change with the most reports comes last.
     ///
-    /// If an operator has reported several changes, [`Ends`] keeps the last, which is the most-reported one.
+    /// The order matters if an operator has reported several changes, because [`Ends`] keeps only that operator's last report.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -119,13 +119,13 @@ impl Board {
         self.entries.get(&id)
     }
 
-    /// Whether the suggestion waits for an answer of this node's operator.
+    /// Whether this node's operator still has to answer the suggestion.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
-        // The signed approval alone is not enough, because a restored node can get it back from a peer. The node acts only if the local
-        // disk also shows that the operator has approved on this machine (`has_consent`).
+        // A restored node can get its signed approval back from a peer, so that approval alone is not enough. The node also needs
+        // `has_consent`: a record on the local disk that the operator has approved on this machine.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
         accepts_answers && is_asked && !has_answered
@@ -168,7 +168,7 @@ impl Board {
     /// Checks that this node's operator may approve a suggestion now.
     ///
     /// # Errors
-    /// The suggestion is closed, does not need this operator, or conflicts with another suggestion that the operator has approved.
+    /// The suggestion is closed, or does not need this operator. Also fails if the operator has already approved a conflicting suggestion.
     pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Refusal> {
         let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
         if !entry.needed.operators.contains(&self.me) {
@@ -180,8 +180,8 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that `content` does not conflict with a suggestion that this operator is committed to, such as one they have approved.
-    /// Ignores the suggestion `except`.
+    /// Checks `content` for conflicts with the suggestions that bind this operator. For example, a suggestion binds an operator who has
+    /// approved it. Ignores the suggestion `except`.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
@@ -201,7 +201,7 @@ impl Board {
         Ok(())
     }
 
-    /// Whether `proposed` must wait if it conflicts with `entry`, because this node's operator is committed to `entry`.
+    /// Whether this node's operator is committed to `entry`. If so, and if `proposed` conflicts with `entry`, then `proposed` must wait.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -219,7 +219,7 @@ impl Board {
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
-            // A finished ceremony has replaced the lock, so further changes have to wait for the switch to the new lock.
+            // A finished ceremony has written a new cluster lock. Further changes must wait until the node has switched to that lock.
             State::Done => entry.content().changes_lock(),
             _ => false,
         }
@@ -235,7 +235,8 @@ impl Board {
         self.sign_and_add(Body::Approval(id), now)
     }
 
-    /// Notes the operator's *consent*: the local disk shows that the operator has approved the suggestion on this machine.
+    /// Records the operator's *consent* to a suggestion. Consent means that the operator has approved the suggestion on this machine, as
+    /// the local disk shows.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
@@ -245,7 +246,7 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
 
-    /// Signs a decline for this node's operator. A decline by the author withdraws the suggestion.
+    /// Signs a statement that this node's operator declines the suggestion. If the author declines, the suggestion is withdrawn.
     ///
     /// # Errors
     /// - [`Refusal::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
@@ -265,7 +266,7 @@ impl Board {
         self.sign_and_add(Body::Decline(id), now)
     }
 
-    /// Signs a statement that this node could not carry out the change.
+    /// Signs a statement saying that this node failed to carry out the change.
     ///
     /// # Errors
     /// The suggestion is unknown, or does not need this operator.
@@ -309,7 +310,8 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
 
-    /// Sets the suggestion whose ceremony this node has begun. It stays set until the ceremony fails or the node runs the new lock.
+    /// Records that this node has begun the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
+    /// the new lock.
     ///
     /// After a restart, call this before loading the stored statements, so that the board accepts that suggestion even if it is old.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
@@ -362,8 +364,8 @@ impl Board {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // For exit files, the suggesting operator's CLI command releases the signatures after it writes the files. That operator's node
-        // must not release them.
+        // If this operator suggested the exit files, the node must not release the signatures. The operator's CLI command releases them
+        // instead, after it has written the files.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -372,8 +374,8 @@ impl Board {
         self.may_act(entry, now) && !has_released
     }
 
-    /// Removes the suggestions that expired long enough ago, and returns their IDs. Keeps the suggestion of a running ceremony, and those
-    /// that have made new key shares.
+    /// Removes the suggestions that expired long enough ago, and returns their IDs. A suggestion is kept if its ceremony is running, or if
+    /// it has led to new key shares.
     pub fn sweep(&mut self, now: u64) -> Vec<Id> {
         let is_over = |id: &Id, entry: &mut Entry| {
             let has_made_new_shares = entry.last_epoch().is_some();
@@ -382,8 +384,8 @@ impl Board {
         self.entries.extract_if(.., is_over).map(|(id, _)| id).collect()
     }
 
-    /// Whether this node may use its key shares for the suggestion. Enough operators must currently approve, and this node's operator must
-    /// have approved on this machine.
+    /// Whether this node may use its key shares for the suggestion. The suggestion must currently have enough approvals. This node's
+    /// operator must also have approved it on this machine.
     fn may_act(&self, entry: &Entry, now: u64) -> bool {
         entry.state(now) == State::Agreed && entry.has_consent && entry.approved().contains(&self.me)
     }
@@ -395,7 +397,7 @@ impl Board {
         Ok(statement)
     }
 
-    /// Checks a new suggestion's times, its author's quota and its content, and returns an entry for it.
+    /// Checks a new suggestion, and returns an entry for it. The checks cover the times, the author's quota and the content.
     fn new_entry(
         &self,
         id: Id,
@@ -408,7 +410,8 @@ impl Board {
         let has_valid_lifetime =
             expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime));
         let is_timely = !is_dated_ahead && has_valid_lifetime && !is_past_retention(suggestion, now);
-        // Keep the suggestion if this node has begun its ceremony, because the node needs it after a restart.
+        // If this node has begun the suggestion's ceremony, the node needs the suggestion after a restart. So skip these checks in that
+        // case.
         if self.ceremony != Some(id) {
             if !is_timely {
                 return Err(Refusal::Time);
@@ -431,26 +434,28 @@ impl Board {
     }
 }
 
-/// Whether a node has to combine the released partial signatures of a change that needs no ceremony.
+/// Whether a node has to combine the partial signatures that the operators have released for this change. Applies to changes that need no
+/// ceremony.
 fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();
     if makes_exit_files || entry.state(now) == State::Done {
         return false;
     }
-    // Released signatures cannot be taken back. So once there are enough, combine them, even if an operator declined later.
+    // An operator cannot take back signatures after sending them. So combine the signatures once they reach the threshold, even if an
+    // operator has declined in the meantime.
     let has_threshold = entry.signatures().count() >= entry.needed.count;
     has_threshold && now < entry.suggestion.expires
 }
 
-/// Whether the suggestion expired so long ago that nodes no longer keep it.
+/// Whether the suggestion has been expired for longer than the retention period.
 fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
 
 /// Checks that the operator may make this statement about the suggestion.
 ///
-/// `Signatures` (which is large) and `Changed` are allowed only once enough operators have approved.
+/// A `Signatures` statement is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
     // The author may suggest and withdraw a change even if the change does not need the author's approval.
     let is_author_suggesting_or_withdrawing =

@@ -1,7 +1,8 @@
 //! How a node keeps up with its cluster's list of builders.
 //!
-//! An approved suggestion sets the list of builders. But suggestions expire, so a new, restored or long absent node never sees that
-//! suggestion. Therefore every node reports its list to its peers, and adopts a newer list on which enough peers agree.
+//! An approved suggestion sets the list of builders. But suggestions expire. A node may never see that suggestion if the node is new, was
+//! restored, or was offline for a long time. Therefore every node reports its list to its peers, and adopts a newer list on which enough
+//! peers agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +20,8 @@ const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 pub struct BuilderReport {
     /// The cluster's list, as the node has it.
     list: BuilderList,
-    /// A hash of the authentication data of all the node's builders, both the cluster's and the locally configured ones. Peers compare it
-    /// without learning the URLs, which can contain passwords.
+    /// A hash of the authentication data for all builders of this node. It covers the cluster's builders and the locally configured ones.
+    /// Builder URLs can contain passwords, so peers compare only this hash.
     #[serde(rename = "signed")]
     data_hash: Root,
 }
@@ -30,7 +31,8 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // The data is secret, and `hash_bytes` returns inputs of up to 32 bytes unhashed. `DOMAIN` makes the input longer than that.
+        // `hash_bytes` returns an input of up to 32 bytes without hashing it, which would expose the secret data. The `DOMAIN` prefix makes
+        // the input longer than 32 bytes.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -48,8 +50,8 @@ impl PeerReports {
         self.reports.insert(peer, report);
     }
 
-    /// Returns the newest valid list that enough peers report, if it is newer than `own`. Enough means f + 1, and at least two, so that no
-    /// single peer can make the cluster trust a builder.
+    /// Returns the newest valid list of builders that is newer than `own`. At least f + 1 peers must report that list, and never fewer than
+    /// two. So no single peer can make the cluster trust a builder.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);
@@ -57,7 +59,7 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// Returns the peers whose builders differ from those in this node's report `own`.
+    /// Returns the peers whose builders differ from this node's builders. `own` is this node's report.
     ///
     /// Two things are compared: the cluster's list of builders, and the data that a node signs in its requests to the builders.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {

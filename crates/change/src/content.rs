@@ -66,9 +66,10 @@ pub enum Content {
     RemoveOperators {
         /// The operators that leave.
         leaving: Vec<u8>,
-        /// The leaving operators that take part in the ceremony, because the remaining operators hold too few shares.
+        /// The operators that leave the cluster but still take part in the ceremony. They are needed when the remaining operators hold too
+        /// few key shares.
         helping: Vec<u8>,
-        /// The new threshold; `None` is the quorum of the remaining operators.
+        /// The new threshold. If `None`, the threshold is the quorum size for the remaining operators.
         threshold: Option<u8>,
     },
 }
@@ -158,7 +159,7 @@ impl Content {
         )
     }
 
-    /// Returns the lock positions of the validators that this change exits or gives new fees.
+    /// For an exit or a fee change, returns the positions of the affected validators in the cluster lock.
     ///
     /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the same order.
     pub fn validator_positions(&self) -> Vec<u32> {
@@ -197,15 +198,15 @@ impl Content {
         if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
 
-    /// Returns the public key for which the signatures are encrypted. Only a change that makes exit files has such a key.
+    /// Returns the public key that is used to encrypt the signatures. Returns `None` unless this change creates exit files.
     pub fn recipient(&self) -> Option<&str> {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
 
-    /// Whether an operator's list of partial signatures for this change may have `count` entries. Normally each validator has one entry.
+    /// Whether `count` is a valid length for an operator's list of partial signatures. Normally the list has one entry per validator.
     ///
-    /// For exit files, the signatures are encrypted, and the ciphertext is cut into entries of a signature's size. The encryption adds a
-    /// header and authentication tags, so that list may be longer.
+    /// For exit files, the signatures are encrypted, which adds a header and authentication tags. The ciphertext is then cut into
+    /// signature-sized entries. So the list may be longer in that case.
     pub(crate) fn allows_signature_count(&self, count: usize) -> bool {
         const HEADER_ENTRIES: usize = 32;
         const VALIDATORS_PER_EXTRA_ENTRY: usize = 64;
@@ -216,7 +217,7 @@ impl Content {
         (validators..=validators + overhead).contains(&count)
     }
 
-    /// Returns the exits that the change signs, whether they are to be published or kept as files.
+    /// Returns the exits that the nodes sign for this change. These can be exits to publish, or exits to keep as files.
     pub fn exits_to_sign(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         let (Content::Exit { epoch, validators } | Content::ExitFiles { epoch, validators, .. }) = self
         else {
@@ -289,8 +290,8 @@ impl Content {
         Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
 
-    /// Checks a change that was suggested at `created`, in Unix seconds, and returns who has to approve it. A ceremony needs every operator
-    /// whose shares take part. Any other change needs a threshold of the operators.
+    /// Checks a change, and returns who has to approve it. `created` is the time of the suggestion, in Unix seconds. A ceremony needs the
+    /// approval of every operator who contributes key shares. Any other change needs the approval of a threshold of the operators.
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
@@ -306,8 +307,8 @@ impl Content {
         Ok(Needed { operators, count: lock.definition.threshold as usize })
     }
 
-    /// Checks that a change of fees or of exits names valid validators, and that its other fields are well formed. `created` is the time of
-    /// the suggestion, in Unix seconds.
+    /// Checks a change that sets fees or exits validators. The listed validators must be valid, and the other fields must be well formed.
+    /// `created` is the time of the suggestion, in Unix seconds.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
         let validator_positions = self.validator_positions();
         check_validator_positions(&validator_positions, lock)?;
@@ -324,10 +325,10 @@ impl Content {
         Ok(())
     }
 
-    /// Whether the changes conflict, so that an operator can approve only one at a time.
+    /// Whether the two changes conflict. If they do, an operator can approve only one of them at a time.
     ///
-    /// A change that makes a new lock conflicts with all others, because it cancels them. Two builder lists conflict, as do two fee changes
-    /// for one validator.
+    /// A new cluster lock cancels all other changes, so a change that makes a new lock conflicts with all of them. Two lists of builders
+    /// conflict with each other. So do two fee changes for the same validator.
     pub fn conflicts_with(&self, other: &Content) -> bool {
         if self.changes_lock() || other.changes_lock() {
             return true;
@@ -342,7 +343,7 @@ impl Content {
         other.validator_positions().iter().any(|position| own_validators.contains(position))
     }
 
-    /// Whether the change publishes exits. A change that only makes exit files does not.
+    /// Whether the change publishes voluntary exits. False if the change only writes the exits to files.
     pub fn publishes_exits(&self) -> bool {
         matches!(self, Content::Exit { .. })
     }
@@ -368,7 +369,7 @@ impl Content {
     }
 }
 
-/// Checks that a change names a permitted number of validators, each only once, and that the lock has all of them.
+/// Checks the validators that a change names. Their count must be within the limits. Each must appear only once, and must be in the lock.
 fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refusal> {
     if positions.is_empty() || positions.len() > VALIDATORS {
         return Err(impossible(format!("a suggestion concerns 1 to {VALIDATORS} validators")));

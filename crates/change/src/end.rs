@@ -1,7 +1,7 @@
 //! Proofs that a cluster lock was replaced (docs/protocol/recovery.md). The replacement is called the lock's *end*.
 //!
 //! A newer lock alone does not prove that it replaced this lock, or from which epoch. So each operator of the old lock signs a *report* of
-//! the change. Equal reports of f + 1 operators are a proof, because one of these operators is honest.
+//! the change. Among any f + 1 operators, at least one is honest. So matching reports from f + 1 operators are a proof.
 //!
 //! The old lock is enough to verify the reports. So any node can pass them on at any later time.
 
@@ -26,10 +26,10 @@ const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 /// The most reports that one message carries. All reports about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
-/// The first bytes of [`Lock::shares_hash`], by which a node announces its key shares on each connection.
+/// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
 pub type SharesTag = [u8; 8];
 
-/// The parts of a cluster lock that are needed to verify reports that the lock was replaced.
+/// A summary of a cluster lock. It holds enough to verify reports that the lock was replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
     /// The lock's hash.
@@ -55,10 +55,11 @@ impl LockSummary {
     }
 }
 
-/// The replacement of a cluster lock: which change replaced the lock, and until which epoch the lock's key shares may sign.
+/// Records that a cluster lock was replaced. Names the change that replaced it, and the last epoch in which the old lock's key shares may
+/// sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End {
-    /// The last epoch of the lock's key shares. `None` if the change only added validators, so that the shares stay valid.
+    /// The last epoch of the lock's key shares. `None` if the change only added validators. In that case the shares stay valid.
     pub last_epoch: Option<Epoch>,
     /// The suggestion whose change replaced the lock.
     pub id: Id,
@@ -77,14 +78,14 @@ pub struct Ends {
     removals: BTreeMap<Id, Statement>,
 }
 
-/// What one node sends another to prove that cluster locks were replaced.
+/// Evidence that cluster locks were replaced. Nodes send it to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<Statement>,
-    /// The suggestions behind the reported removals of operators. A report names its suggestion by hash, so a sender cannot substitute
-    /// another suggestion.
+    /// The suggestions that removed operators, according to `reports`. Each report identifies its suggestion by hash, so a sender cannot
+    /// substitute another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Statement>,
 }
@@ -112,13 +113,13 @@ enum Proven {
 }
 
 impl End {
-    /// Whether the change made new key shares. Otherwise the change only added validators.
+    /// Whether the change made new key shares. If false, the change only added validators.
     fn replaces_shares(&self) -> bool {
         self.last_epoch.is_some()
     }
 }
 
-/// The stored form of one lock, with the operators' reports that the lock was replaced.
+/// The stored form of one lock. It holds the reports in which operators say that this lock was replaced.
 #[derive(Serialize, Deserialize)]
 struct StoredLock {
     lock: LockSummary,
@@ -127,22 +128,23 @@ struct StoredLock {
     /// Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
-    /// All suggestions by which operators were removed, whichever lock they were for. Only the `StoredLock` of the present lock holds this
-    /// list. Release 0.4.0 ignores the field.
+    /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the present lock holds this list. Release
+    /// 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<Statement>,
 }
 
 impl Reports {
-    /// Returns the proven [`End`] of `lock`. A proof needs f + 1 equal reports, and at least two in a cluster of three or more.
+    /// Returns the proven [`End`] of `lock`. A proof needs f + 1 matching reports. A cluster of three or more nodes always needs at least
+    /// two reports.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // With three nodes f = 0, but still require two reports. Otherwise one stolen node key could stop the other two nodes. Every
-        // ceremony has at least two participants to report.
+        // A cluster of three nodes has f = 0, but must still require two reports. Otherwise one stolen node key could stop the other two
+        // nodes. Two reports are always possible, because every ceremony has at least two participants.
         let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
         let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
         let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
-        // Prefer a change that replaced the key shares: only its `last_epoch` is `Some`, which sorts above `None`.
+        // Prefer a change that replaced the key shares. Only such a change has a `last_epoch`, and `Some` sorts above `None`.
         reported_ends().filter(is_proven).max()
     }
 
@@ -181,8 +183,8 @@ impl Reports {
 impl Ends {
     /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
-    /// Damaged data is skipped. Peers can supply a skipped report again, provided that this node still knows the lock that the report is
-    /// about.
+    /// Damaged data is skipped. Each report is about one cluster lock. If this node still knows that lock, peers can supply a skipped
+    /// report again.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -230,7 +232,8 @@ impl Ends {
     pub fn to_json(&self) -> Vec<u8> {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();
-        // `void` (abandoned changes) and `removals` belong to no single lock. `mem::take` puts them in the first lock's entry only.
+        // `void` (the abandoned changes) and `removals` are not tied to any one lock. Store them once, with the first lock. `mem::take`
+        // leaves them empty for the other locks.
         let stored = self.locks.iter().map(|(lock, held_reports)| StoredLock {
             lock: lock.clone(),
             reports: held_reports.statements().collect(),
@@ -250,10 +253,11 @@ impl Ends {
     /// A change that made new key shares takes precedence over a change that added validators.
     pub fn end(&self) -> Option<End> {
         let (present, present_reports) = self.present();
-        // Older locks can have the same shares (adding validators keeps them), so search their reports too.
+        // Adding validators keeps the key shares, so older locks can have the same shares. Search the reports about those locks too.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
         let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
-        // If the proofs name different last epochs, the earliest is the strictest limit on signing. An `End` sorts by that epoch.
+        // If the proofs name different last epochs, take the earliest, because it is the strictest limit on signing. `End` values are
+        // ordered by their last epoch.
         let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
         replacement_of_shares.or_else(|| present_reports.proven_end(present))
     }
@@ -263,7 +267,7 @@ impl Ends {
         self.end()?.last_epoch
     }
 
-    /// Whether the operators' reports prove a change that has removed this node's operator from the cluster.
+    /// Whether the operators' reports prove that this node's operator was removed from the cluster.
     pub fn is_removed(&self) -> bool {
         let Some(proven_change) = self.end() else { return false };
         let Some(removal) = self.removals.get(&proven_change.id) else { return false };
@@ -272,19 +276,19 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether any earlier lock had the shares `announced`. They might still be current, because adding validators changes the lock but
-    /// keeps the shares.
+    /// Whether `announced` matches the key shares of an earlier cluster lock. Those shares might still be current, because adding
+    /// validators changes the lock but keeps the shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
-        // A peer announces only the first bytes of its shares' hash.
+        // A peer identifies its key shares by their hash, but announces only the first bytes of that hash.
         former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
     /// Signs a report that the current lock was replaced.
     ///
-    /// If the shares were replaced too, also reports every older lock with those shares: a peer may still run one, and can verify only a
-    /// report about that lock.
+    /// A peer may still run an older lock, and can verify only a report about its own lock. So if the key shares were replaced too, this
+    /// method also signs a report for every older lock with those shares.
     ///
     /// Returns whether any report is new.
     pub fn report(&mut self, end: End) -> bool {
@@ -305,8 +309,8 @@ impl Ends {
         is_new
     }
 
-    /// Verifies and adds operators' reports that a lock was replaced. Skips reports about locks that this node does not know. Returns
-    /// whether at least one report was new.
+    /// Verifies and adds `reports`. In each report, an operator states that a cluster lock was replaced. Reports about unknown locks are
+    /// skipped. Returns whether at least one report was new.
     ///
     /// # Errors
     /// [`Refusal::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
@@ -332,7 +336,7 @@ impl Ends {
             let (lock, held_reports) = &self.locks[lock_index];
             let end = End { last_epoch, id };
             let report_key = ReportKey { operator: report.operator, replaces_shares: end.replaces_shares() };
-            // A report that this node already holds was verified when it was added.
+            // If this node already holds the report, it has already verified it.
             let is_known = held_reports.by_key.get(&report_key).is_some_and(|(_, known)| known == report);
             let signer = lock.nodes.get(usize::from(report.operator));
             let is_valid = is_known || signer.is_some_and(|node| report.is_signed_by(node));
@@ -345,14 +349,14 @@ impl Ends {
         Ok(offered)
     }
 
-    /// Adds verified reports to the reports that this node holds. The key of `verified` is the lock's index in `self.locks`. Returns
-    /// whether a report was added or replaced.
+    /// Merges verified reports into this node's reports. The map `verified` is keyed by the lock's index in `self.locks`. Returns whether a
+    /// report was added or replaced.
     fn merge_reports(&mut self, verified: BTreeMap<usize, Reports>) -> bool {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // We keep one report per operator and kind, so a false report can occupy the place of one that a proof needs. Overwrite ours if
-            // `offered` proves more.
+            // We keep only one report per operator and kind. So a false report that we hold could keep out a report that a proof needs. If
+            // the offered reports prove more than the held reports, overwrite the held ones.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -364,8 +368,8 @@ impl Ends {
         is_new
     }
 
-    /// Stores a suggestion that removes operators, if the operators' reports prove that it was carried out. Returns whether the suggestion
-    /// is new.
+    /// Stores a suggestion to remove operators, but only if the stored reports prove that the removal was carried out. Returns whether the
+    /// suggestion is new.
     pub fn add_removal(&mut self, statement: &Statement) -> bool {
         let Body::Suggestion(suggestion) = &statement.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -382,8 +386,8 @@ impl Ends {
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The ID that the reports prove does not cover the signature field. Without this check, a peer could fill that field with megabytes
-        // of junk.
+        // The reports prove only the statement's ID, and the ID does not cover the signature. Without this check, a peer could send
+        // megabytes of junk as the signature.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -399,7 +403,8 @@ impl Ends {
     /// As [`Ends::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Refusal> {
         let mut is_new = self.take(&evidence.reports)?;
-        // A request names at most `MAX_ASKED_LOCKS` locks, and an honest answer has at most one removal for each. Any excess is ignored.
+        // A request lists at most `MAX_ASKED_LOCKS` locks. An honest answer has at most one removal per lock, so ignore any further
+        // removals.
         let removals = evidence.removals.iter().take(MAX_ASKED_LOCKS);
         for suggestion in removals {
             is_new |= self.add_removal(suggestion);
@@ -407,8 +412,8 @@ impl Ends {
         Ok(is_new)
     }
 
-    /// Returns the signed reports which prove that the locks in `asked` were replaced. For a change that removed operators, also returns
-    /// its `Suggestion`.
+    /// Returns the signed reports that the `asked` locks were replaced. If a reported change removed operators, the result also holds the
+    /// `Suggestion` for that change.
     pub fn evidence(&self, asked: &[Root]) -> Evidence {
         let reports = self.reports(asked);
         let reported: BTreeSet<Id> = reports.iter().map(Statement::id).collect();
@@ -416,7 +421,8 @@ impl Ends {
         Evidence { reports, removals }
     }
 
-    /// Returns this node's proofs that the key shares of the `asked` locks were replaced. Returns `None` if the node has no such proof.
+    /// Returns proofs for the cluster locks in `asked`. Each proof shows that a lock's key shares were replaced. Returns `None` if the node
+    /// has no such proof.
     pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
@@ -433,15 +439,15 @@ impl Ends {
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of removed operators. Such a node is in a lock whose key shares were provably replaced, but is not in the present
-    /// lock. The node may not know yet that it was removed.
+    /// Returns the nodes of removed operators. Such a node is listed in a former lock, but not in the present lock. A former lock counts
+    /// only if there is proof that its key shares were replaced. The node may not know yet that it was removed.
     pub fn removed_nodes(&self) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let former_nodes = self.locks_with_replaced_shares().flat_map(|lock| &lock.nodes);
         former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
     }
 
-    /// Returns the locks for which this node has no proof that their key shares were replaced. Peers might have one.
+    /// Returns the locks to ask the peers about. For each of these locks, this node has no proof that the key shares were replaced.
     ///
     /// The latest lock comes first. The list has at most `MAX_ASKED_LOCKS` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
@@ -452,8 +458,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about each lock whose key shares are not known to be replaced. After a proven change, it keeps asking about the
-    /// present lock until it knows whether this operator was removed.
+    /// The node asks about a lock until it knows that the lock's key shares were replaced. A proven change may also have removed this
+    /// node's operator. Until the node knows whether that happened, it keeps asking about the present lock.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -466,7 +472,8 @@ impl Ends {
     /// Whether this node has proof of a change, but cannot tell whether that change removed its operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
-        // If this node has signed a report of new key shares, it took part in the ceremony. So it knows who was removed.
+        // If this node has reported that the key shares were replaced, it took part in the ceremony. So it knows which operators were
+        // removed.
         let has_reported_new_shares = present.position(&self.node).is_some_and(|me| {
             let own_report = ReportKey { operator: me.0, replaces_shares: true };
             present_reports.by_key.contains_key(&own_report)
@@ -475,8 +482,8 @@ impl Ends {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // Only the suggestion says who was removed, and a peer that is faulty or runs release 0.4.0 might not send it. If it is missing,
-        // assume that this operator might have been removed.
+        // Only the change's suggestion names the removed operators. A peer might not send the suggestion if the peer is faulty or runs
+        // release 0.4.0. Without the suggestion, assume that this operator might have been removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }
@@ -490,7 +497,7 @@ impl Ends {
         known.flat_map(|(_, held_reports)| held_reports.statements()).take(MAX_REPORTS_PER_MESSAGE).collect()
     }
 
-    /// Returns the other nodes of the present lock, followed by those of former locks, without duplicates.
+    /// Returns the nodes of the present lock, followed by the nodes of former locks. Leaves out duplicates and this node itself.
     pub fn nodes(&self) -> Vec<NodePublicKey> {
         let mut seen = BTreeSet::from([self.node]);
         self.locks

@@ -15,7 +15,7 @@ pub enum State {
     Open,
     /// Enough operators have approved, and the nodes are carrying out the change.
     Agreed,
-    /// The change is carried out. If it made a new lock, the switch to that lock may still be ahead.
+    /// The change has been carried out. If it produced a new lock, the nodes may not have switched to that lock yet.
     Done,
     /// The author has withdrawn the suggestion.
     Withdrawn,
@@ -56,7 +56,7 @@ impl Entry {
         &self.suggestion.content
     }
 
-    /// Returns the suggestion and all statements about it, in an order that another board accepts.
+    /// Returns the suggestion and all statements about it. Another board can add them in the returned order.
     pub fn statements(&self) -> impl Iterator<Item = &Statement> {
         self.statements.values()
     }
@@ -66,7 +66,8 @@ impl Entry {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
 
-    /// Returns the operators that will not carry out the change: those that have declined, and those whose node has failed at it.
+    /// Returns the operators that will not carry out the change, either because they have declined or because their node has failed to
+    /// carry it out.
     pub fn against(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
@@ -95,8 +96,8 @@ impl Entry {
         })
     }
 
-    /// Returns the last epoch of the old key shares, once f + 1 operators report the new lock with that epoch. At least one of these
-    /// operators is honest.
+    /// Returns the last epoch of the old key shares. Returns `None` until f + 1 operators have reported the new lock with the same last
+    /// epoch. At least one of those operators is honest.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.confirmed_change().flatten()
     }
@@ -111,8 +112,8 @@ impl Entry {
         if self.is_void {
             return State::Failed;
         }
-        // For exit files, the author sends its own signatures last, after writing the files. So these signatures show that the change is
-        // done.
+        // If the change produces exit files, its author writes the files before sending its own signatures. So the author's signatures show
+        // that the change is done.
         let makes_exit_files = self.content().recipient().is_some();
         let has_collected_files = makes_exit_files && self.has(Kind::Signatures, self.author);
         // A change that was carried out stays done, even if an operator declines it later.
@@ -139,7 +140,7 @@ impl Entry {
         self.statements.contains_key(&(kind, operator))
     }
 
-    /// Whether enough operators have approved the suggestion, counting those that declined later.
+    /// Whether enough operators have approved the suggestion. An approval counts even if the operator declined later.
     pub(crate) fn has_reached_enough_approvals(&self) -> bool {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }

@@ -1,4 +1,5 @@
-//! How nodes exchange statements: a node sends each peer a list of the statements that it has, and the peer answers with the rest.
+//! How nodes exchange statements. A node sends each peer a *question* that lists the node's statements. The peer answers with the
+//! statements that are missing from the list.
 //!
 //! The exchange needs no retries or acknowledgements. A node that was offline for days catches up with its next questions.
 
@@ -19,13 +20,13 @@ use crate::statement::{Id, Kind, Statement};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
     lock: Root,
-    /// The statements that the asking node already has: their authors, by suggestion and kind.
+    /// The statements that the asking node already has. For each suggestion and kind of statement, the map lists the authors.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard them, so they are sent only if
-    /// this is set.
+    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so a peer
+    /// sends them only if this flag is set.
     #[serde(default)]
     knows_exit_files: bool,
-    /// Whether the asking node understands suggestions of builders, which release 0.4.0 and earlier do not.
+    /// Whether the asking node understands suggestions about builders. Release 0.4.0 and earlier releases do not.
     #[serde(default)]
     knows_builders: bool,
     /// The builders of the asking node.
@@ -69,8 +70,8 @@ impl Question {
         false
     }
 
-    /// Returns the board's statements that the asking node lacks, up to the size of one answer. The statements are in an order that the
-    /// asking node's board accepts.
+    /// Returns the statements that `board` has and the asking node lacks, as many as fit in one answer. The asking node can add them to its
+    /// own board in the returned order.
     pub fn answer<'a>(&self, board: &'a Board) -> Vec<&'a Statement> {
         if self.lock != board.lock().lock_hash {
             return Vec::new();
@@ -82,7 +83,8 @@ impl Question {
                 if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // Stop at `STATEMENT_BYTES`. The last statement adds at most that much, so the answer stays below `2 * STATEMENT_BYTES`.
+                // Stop once the answer reaches `STATEMENT_BYTES`. No single statement exceeds that size, so the answer stays below
+                // `2 * STATEMENT_BYTES`.
                 if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
                     return answer;
                 }
@@ -94,10 +96,10 @@ impl Question {
         answer
     }
 
-    /// Returns the suggestions to put in the answer, most important first. Leaves out those that the asker would reject.
+    /// Returns the suggestions to put in the answer, most important first. Leaves out suggestions that the asking node would reject.
     ///
-    /// Suggestions that the asker already knows come first, then new ones; each group is sorted by approvals, most first. So if an answer
-    /// hits its size limit, a faulty author's unapproved suggestions are cut first.
+    /// Suggestions that the asking node already knows come before new ones. Within each group, those with more approvals come first. So if
+    /// the answer is too large, a faulty author's unapproved suggestions are the first to be cut.
     fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
         let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();
@@ -118,7 +120,8 @@ impl Question {
         }
     }
 
-    /// Returns the authors from whom the asking node accepts no more suggestions. That node keeps at most `PER_AUTHOR` for each author.
+    /// Returns the authors that have reached their limit at the asking node. That node accepts at most `PER_AUTHOR` suggestions from each
+    /// author.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
         for signers_by_kind in self.has.values() {
@@ -131,7 +134,7 @@ impl Question {
         suggestions_by_author.into_keys().collect()
     }
 
-    /// Whether the asking node has this operator's statement of this kind about the suggestion `id`.
+    /// Whether the asking node already has a certain statement: the one of type `kind` that `operator` made about the suggestion `id`.
     fn has_statement(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)

@@ -14,7 +14,8 @@ use crate::{Entry, Kind};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holder {
-    /// An operator who has complete exits as files. The operator is identified by its node's key, because its position can change.
+    /// An operator who holds files with fully signed exits. An operator's position in the cluster can change, so the node's key identifies
+    /// the operator.
     Operator(NodePublicKey),
     /// `phalanx exit sign` has written partial exits into files.
     File,
@@ -27,7 +28,7 @@ pub enum Holder {
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One stored entry of an [`ExitRecord`]: a party, and the validators whose exit signatures it holds.
+/// One stored entry of an [`ExitRecord`]. The `holder` has exit signatures for these `validators`.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -51,7 +52,7 @@ impl From<ExitRecord> for Vec<Holding> {
 }
 
 impl ExitRecord {
-    /// Creates a record with one holder, who has signatures of these exits.
+    /// Creates a record with one entry: `holder` has signatures for `exits`.
     pub fn of(holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) -> ExitRecord {
         if exits.is_empty() {
             return ExitRecord::default();
@@ -89,13 +90,13 @@ impl ExitRecord {
         recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// Describes who holds signatures of exits, in sentences such as "operator 1 has exit files of 3 validators". Only validators that
-    /// `is_selected` accepts are counted.
+    /// Describes who holds signatures of exits, in sentences such as "operator 1 has exit files of 3 validators". A validator is counted
+    /// only if `is_selected` returns true for it.
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Merge holders with the same description, such as all former operators. The description includes the number of validators, so pass
-        // 0 for all.
+        // Merge holders with the same description, such as all former operators. The description includes the number of validators. Pass 0
+        // as that number, so that different numbers do not keep holders apart.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -114,7 +115,7 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who might have obtained signed exits through this suggestion, or `None` if there is nothing to record yet.
+    /// Returns the party that might hold signed exit messages because of this suggestion. Returns `None` if there is nothing to record yet.
     ///
     /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
@@ -132,7 +133,7 @@ impl Holder {
         if entry.author == me && !have_i_signed {
             return None;
         }
-        // The author might already hold complete exits, if we have signed or if enough others have.
+        // If we have signed, or enough other operators have, the author may already hold fully signed exits.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_author_complete = other_signers + 1 >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;

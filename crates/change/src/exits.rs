@@ -1,18 +1,20 @@
 //! An operator can cancel ("drop") a pending exit. This module keeps the node from publishing such an exit.
 //!
-//! Deleting our own partial signature is not enough: after a restart the peers resend theirs, and those alone can reach the threshold.
+//! Deleting our own partial signature is not enough. After a restart, the peers resend their partial signatures. Those can reach the
+//! threshold without ours.
 
 use cluster::GroupKey;
 use eth::Epoch;
 
-/// Records that the operator has cancelled ("dropped") a validator's exit. The second field is the epoch in the exit message. `None` covers
-/// all exits of the validator.
+/// Records that the operator has cancelled ("dropped") a validator's exit. The second field is the epoch in the exit message. If that field
+/// is `None`, all exits of the validator are cancelled.
 ///
 /// This note survives changes of the key shares, and is part of backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two [`Dropped`] notes that would drop this exit: one for its epoch, one for any epoch.
+/// Returns the two [`Dropped`] notes that would mark this exit as cancelled. One note names the exit's epoch. The other covers all exits of
+/// the validator.
 ///
 /// The caller checks whether either note is stored, and deletes both if the operator later signs or approves the exit.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {

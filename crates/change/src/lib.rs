@@ -1,5 +1,5 @@
-//! Changes to a running cluster's fees, validators, key shares or operators. One operator suggests a change, the others approve it, and the
-//! nodes carry it out (docs/protocol/changes.md).
+//! Handles changes to the fees, validators, key shares or operators of a running cluster. One operator suggests a change, the others
+//! approve it, and the nodes carry it out (docs/protocol/changes.md).
 //!
 //! The crate also decides what a node does at its start, after a change and after a restore. That code uses three terms:
 //!

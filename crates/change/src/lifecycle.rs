@@ -32,7 +32,8 @@ use crate::node_state::Phase;
 use crate::parcel::recipients_hash;
 use crate::switch::{self, MAX_POSTPONEMENTS};
 
-/// How long peers must have reported other key shares before the node tells its operator, in milliseconds.
+/// The delay before the node tells its operator that peers have other key shares, in milliseconds. The peers must keep reporting those
+/// shares for the whole delay.
 const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
 
 /// For how many epochs an operator's attestation counts as evidence that its key shares work.
@@ -45,9 +46,10 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The last proven expiry that was sent to the ledger, so that it is not sent twice.
+    /// The key shares' expiry epoch, as proven by the operators' reports and last sent to the ledger. Prevents sending the same epoch
+    /// twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch from a recovered lock, once sent to the ledger. Prevents sending it twice.
+    /// The expiry epoch from a recovered lock. It is set when the epoch is sent to the ledger, so that the epoch is not sent twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -55,7 +57,7 @@ pub struct Lifecycle {
     turn: Option<Turn>,
     /// The scheduled restart that enters or leaves the sandbox.
     restart: Option<Turn>,
-    /// The slot since which each peer's lock has differed from this node's. A lost connection does not reset the slot.
+    /// For each peer with a different cluster lock, the slot in which the difference began. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
     /// The state of the brake that was last sent to the engine.
@@ -124,10 +126,10 @@ impl Lifecycle {
         self.spec.epoch_of(self.spec.slot_at_ns(facts.now.0))
     }
 
-    /// Tells the ledger to refuse everything after the last epoch of the key shares. Otherwise old and new shares could both sign in one
-    /// epoch.
+    /// Tells the ledger to refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both
+    /// sign in one epoch.
     ///
-    /// The last epoch comes from the operators' reports or from a recovered next lock. The ledger is told only when it changes.
+    /// The last epoch comes from the operators' reports or from a recovered next lock. The ledger is told only when that epoch changes.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.ends.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -137,7 +139,8 @@ impl Lifecycle {
         }
         self.sent_proven_expiry = proven_expiry;
 
-        // A ledger from a backup that predates the ceremony has no last epoch. The recovered next lock supplies that epoch.
+        // If the ledger was backed up before the ceremony, it does not know the last epoch of the key shares. Take that epoch from the
+        // recovered next lock.
         let mut recovered_expiry = None;
         if let Some(next) = &facts.disk.next
             && facts.disk.node_state.phase == Phase::RecoveredLock
@@ -152,17 +155,18 @@ impl Lifecycle {
         self.sent_recovered_expiry = recovered_expiry;
     }
 
-    /// Keeps the engine and the disk in agreement about the brake, which halts signing after a slashing.
+    /// Synchronises the brake's state between the engine and the disk. The *brake* halts signing after a slashing.
     ///
-    /// When the engine finds slashed validators, they are stored, so that a restart does not release the brake. When the stored state
-    /// changes, the engine is told.
+    /// A restart must not release the brake, so the disk stores each slashed validator that the engine finds. Whenever the state on disk
+    /// changes, the engine receives the new state.
     fn sync_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
         let are_all_stored = stored.is_some_and(|stored| facts.slashed.is_subset(&stored.slashed));
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Send this even if the engine has halted, so that a recording of its inputs that starts later also replays the halt.
+        // Send the stored brake even if the engine has already halted. A recording of the engine's inputs may have started after the halt.
+        // Replaying that recording must halt the engine too.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -225,12 +229,12 @@ impl Lifecycle {
 
     /// Stops the engine from signing while more than f peers announce unknown key shares, and lets it resume afterwards.
     ///
-    /// If this node learns meanwhile that its shares expire, the engine stays stopped until the ledger has stored the expiry, so that
-    /// expired shares never sign.
+    /// While the engine is stopped, this node may learn that its shares expire. Expired shares must never sign, so the engine then stays
+    /// stopped until the ledger has stored the expiry.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.ends.last_epoch().is_some();
-        // The ledger stores the expiry as a promise to sign nothing after that epoch.
+        // The ledger stores the expiry as a promise: the key shares sign nothing after their last epoch.
         let is_expiry_stored = facts.disk.promised.is_some();
         let must_stay_stopped = self.is_engine_stopped && is_expiry_proven && !is_expiry_stored;
         let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
@@ -243,15 +247,16 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// The restored shares might have expired since the backup. A peer that has stored an expiry, or has not reported yet, might be
-    /// attesting with newer shares, so doubt it. If our own ledger has the expiry, doubt no one: the ledger enforces it.
+    /// The restored shares might have expired since the backup. Peers might then be attesting with newer shares. So doubt every peer that
+    /// has stored an expiry or has not reported yet. If our own ledger has stored the expiry, the ledger enforces it, and no peer is
+    /// doubted.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
         if self.is_restored && !have_we_stored_expiry {
             for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != self.me) {
                 let has_stored_expiry = operator.has_promised;
-                // Treat a peer that has not reported its lock like one that has stored an expiry.
+                // A peer that has not reported its lock might also have stored an expiry, so doubt that peer too.
                 let is_report_missing = operator.lock.is_none();
                 if has_stored_expiry || is_report_missing {
                     doubted.insert(peer);
@@ -264,12 +269,12 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore, determines whether the restored key shares are still the cluster's.
+    /// After a restore, determines whether the cluster still uses the restored key shares.
     fn judge_restored_shares(&self, facts: &Facts<'_>, step: &mut Step) {
         if !self.is_restored {
             return;
         }
-        // A peer with `has_promised` has been in a ceremony, which might have replaced our shares.
+        // `has_promised` means that the peer has taken part in a ceremony. That ceremony might have replaced our key shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -286,9 +291,10 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Sets `are_shares_replaced` if more than f peers keep announcing other shares for at least `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Sets `are_shares_replaced` if more than f peers announce key shares that differ from this node's. They must keep doing so for at
+    /// least `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        // Each of these two findings means that more than f peers announce other shares.
+        // `Contradicted` and `Replaced` both mean that more than f peers announce different key shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
         let is_restore_outdated = matches!(step.findings.restored, Some(RestoredShares::Replaced(_)));
         let do_peers_announce_other_shares = is_contradicted || is_restore_outdated;
@@ -303,7 +309,7 @@ impl Lifecycle {
     /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
     /// store.
     fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        // Delete nothing while the next lock is unreadable: the peers' parcels for it would wrongly look outdated.
+        // If the next lock is unreadable, the peers' parcels for that lock would wrongly look outdated. So delete nothing.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
@@ -326,12 +332,13 @@ impl Lifecycle {
 
     /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
     ///
-    /// The parcel is encrypted to the backups' public keys, so adding or discarding a backup can make the parcel outdated.
+    /// The parcel is encrypted to each backup's public key. So the parcel can become outdated when a backup is added or discarded.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
             disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
-        // An earlier parcel must be overwritten even if only backups of `lock` remain, because discarded backups can still open it.
+        // Discarded backups can still open an earlier parcel. So that parcel must be overwritten, even if the only recipients left are
+        // backups of `lock`.
         let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
         let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
         if recipients.is_empty() {
@@ -344,7 +351,7 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the recovery secret once the restore is complete and a threshold of nodes run this lock.
+    /// Deletes the recovery secret once the restore is complete and at least `threshold` nodes use the present lock.
     fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
@@ -353,7 +360,7 @@ impl Lifecycle {
         let Disk { node_state, has_secret, .. } = facts.disk;
         let is_lock_replaced = facts.ends.end().is_some();
         let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
-        // A node counts as restored only while its checks after the restore are pending.
+        // A node counts as restored only until it has passed the checks that follow a restore.
         let are_checks_pending = node_state.is_restored();
         let is_restore_complete = is_lock_current && !are_checks_pending;
         if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
@@ -364,7 +371,8 @@ impl Lifecycle {
     /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
     fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
         let former_last_epochs: &[Option<Epoch>] = &facts.disk.former;
-        // Former shares are kept for a minimum time after their last epoch. So nothing is deleted while any last epoch is unknown.
+        // Former key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete
+        // nothing.
         if former_last_epochs.iter().any(Option::is_none) {
             return;
         }
@@ -389,7 +397,8 @@ impl Lifecycle {
         step.findings.retention = Some(retention);
     }
 
-    /// Restarts the node with the next lock (the *switch*), once that lock is verified and the time has come.
+    /// Restarts the node with the next lock. This restart is called the *switch*. It waits until the next lock is verified and the switch
+    /// is due.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
@@ -413,8 +422,8 @@ impl Lifecycle {
 
     /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// The new shares sign the pending exits again, unless the new lock lowers the threshold: fewer operators would then be enough to
-    /// complete an exit.
+    /// The node signs its pending exits again with the new shares. But a lower threshold would let fewer operators complete an exit. So if
+    /// the new lock lowers the threshold, the exits are not signed again.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -431,15 +440,15 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the last duties of `last_epoch` are over. If not, sets `step.wake` to when they will be.
+    /// Returns whether the last duties of `last_epoch` are over. If not, sets `step.wake` to the time when those duties end.
     fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
         poll_deadline(duties_done_ns, facts, step)
     }
 
-    /// Schedules the switch to a lock that only adds validators. The switch is a restart, so the nodes take turns. Returns whether this
-    /// node's turn has come.
+    /// Schedules the switch to a lock that only adds validators. Each node has to restart for the switch, so the nodes take turns. Returns
+    /// whether this node's turn has come.
     fn schedule_added_validators(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) -> bool {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
@@ -473,7 +482,7 @@ impl Lifecycle {
         let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
-            // Waiting cannot help: even with all peers up, the cluster is below the threshold without this node.
+            // The cluster cannot reach the threshold without this node, even if all peers are up. So postponing the restart cannot help.
             first_turn.postponements = MAX_POSTPONEMENTS;
         }
         let mut turn = self.restart.unwrap_or(first_turn);
@@ -494,7 +503,7 @@ impl Lifecycle {
         if !has_slot_begun {
             return false;
         }
-        // The decision below needs fresh reports. So the peers are asked, once per turn, whether they can sign.
+        // The decision below needs fresh reports from the peers. So once per turn, ask the peers whether they can sign.
         if !turn.has_asked {
             turn.has_asked = true;
             step.actions.push(Action::AskPeers);
@@ -510,7 +519,7 @@ impl Lifecycle {
         true
     }
 
-    /// Whether fewer than a threshold of the other nodes can sign.
+    /// Whether too few other nodes can sign to reach the threshold without this node.
     fn is_needed_for_threshold(&self, facts: &Facts<'_>) -> bool {
         let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
         let signing_peers =
@@ -518,7 +527,7 @@ impl Lifecycle {
         (signing_peers as u64) < self.present.threshold
     }
 
-    /// Makes a removed operator's node leave the cluster once the epoch `last` is over.
+    /// Makes the node leave the cluster once the epoch `last` is over. This applies when the node's operator has been removed.
     fn leave_after(&self, last: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Leaving(last));
         if poll_deadline(self.spec.slot_start_ns(self.first_slot_after(last)), facts, step) {
@@ -545,8 +554,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the peer's key shares, if it differs from ours.
 ///
-/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those shares, and is
-/// returned only if we missed the edit.
+/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those shares. This function
+/// returns that hash only if our node has missed the edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -558,14 +567,14 @@ fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if have_we_missed_change { peer.second_shares } else { None }
 }
 
-/// Whether the marker files show that the node has a next lock, but that lock cannot be read.
+/// Whether the node has a next lock that cannot be read. The marker files show whether a next lock exists.
 fn is_next_lock_unreadable(disk: &Disk) -> bool {
     let expects_next_lock =
         matches!(disk.node_state.phase, Phase::NextLock | Phase::RecoveredLock | Phase::Switching);
     expects_next_lock && disk.next.is_none()
 }
 
-/// Returns the epoch after which the node's next key shares take over, if the node has such shares.
+/// Returns the epoch after which the next key shares take over. Returns `None` if the node has no next key shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
         // Use the old shares' last epoch from the operators' reports, or else from the ledger.

@@ -1,6 +1,6 @@
 //! The limits of suggestions (docs/protocol/changes.md).
 
-/// How long a suggestion waits for approvals unless its author says otherwise, in seconds.
+/// How many seconds a suggestion waits for approvals by default. Its author can choose another lifetime.
 pub const USUAL_LIFETIME_S: u64 = 7 * 86_400;
 
 /// The longest time that a suggestion may wait for approvals, in seconds.
@@ -12,14 +12,14 @@ pub const CLOCK_TOLERANCE_S: u64 = 60;
 /// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The most suggestions that a node keeps per author. Closed suggestions count until they expire, because forgetting them would allow a
-/// replay.
+/// The most suggestions that a node keeps per author. A closed suggestion counts towards this limit until it expires. If the node forgot it
+/// earlier, someone could replay it.
 pub const PER_AUTHOR: usize = 32;
 
-/// The most validators whose fees or exits one suggestion may cover.
+/// The maximum number of validators in one suggested fee change or exit.
 pub const VALIDATORS: usize = 10_000;
 
-/// The most pairs of fee recipient and gas limit in one suggestion.
+/// The maximum number of (fee recipient, gas limit) pairs in one suggestion.
 pub const GROUPS: usize = 1_000;
 
 /// The most validators that one suggestion may add.

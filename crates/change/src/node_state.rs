@@ -1,4 +1,5 @@
-//! Derives the node's state from the marker files in the data directory, and lists the precautions that each state requires at startup.
+//! Derives the node's state from the marker files in the data directory. Also defines which precautions the node takes at startup in each
+//! state.
 
 use eth::{Epoch, Root, Slot, Spec};
 use qbft::Time;
@@ -6,10 +7,10 @@ use qbft::Time;
 /// The marker files in a node's data directory. A crash or an operator can leave any combination of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Markers {
-    /// `left-cluster`: the hash of the lock whose cluster the operator has left.
+    /// `left-cluster`: the operator has left a cluster, and this is the hash of that cluster's lock.
     pub left: Option<Root>,
-    /// The content of `first-epoch.json`, which exists while no process has used the node's new key shares. The first field is the hash of
-    /// the lock with these shares. The second field is the last epoch of the old shares.
+    /// The content of `first-epoch.json`. That file exists until a process first uses the node's new key shares. The first field is the
+    /// hash of the lock with these shares. The second field is the last epoch of the old shares.
     pub unused: Option<(Root, Epoch)>,
     /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
@@ -17,13 +18,13 @@ pub struct Markers {
     pub is_after_charon: bool,
     /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
     pub are_keys_watched: bool,
-    /// Whether a ceremony has begun, as shown by a suggestion ID in the next lock's directory.
+    /// Whether a ceremony has begun. If so, the directory of the next lock contains a suggestion ID.
     pub has_begun_change: bool,
-    /// Whether the ceremony has written the next lock. The lock's directory exists earlier, from the start of the ceremony.
+    /// Whether the ceremony has written the next lock. The directory for that lock already exists from the start of the ceremony.
     pub has_next_lock: bool,
     /// Whether the next lock has the marker `recovered`: it comes from a backup or a parcel.
     pub is_recovered: bool,
-    /// Whether the next lock has the marker `switching`: the switch to it has begun.
+    /// Whether the switch to the next lock has begun, as shown by the marker file `switching`.
     pub is_switching: bool,
 }
 
@@ -41,16 +42,16 @@ pub struct NodeState {
     unused: Option<(Root, Epoch)>,
 }
 
-/// How complete the signing history in a node's slashing ledger is. That depends on where the ledger comes from.
+/// Says whether the node's slashing ledger has the complete signing history. That depends on where the ledger comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// This node has written the ledger all along, so no signatures are known to be missing. The rollback check still runs, unless the
+    /// The ledger has always been this node's own, so nothing suggests that it lacks signatures. The rollback check still runs, unless the
     /// operator vouches for the ledger.
     Own,
-    /// The ledger may lack the signatures of the Charon node that ran in this directory.
+    /// A Charon node ran in this directory earlier. The ledger may lack that node's signatures.
     AfterCharon,
-    /// The ledger comes from a backup. It lacks whatever was signed since then, and any last epoch that a later ceremony has set. This
-    /// state takes precedence over [`History::AfterCharon`].
+    /// The ledger comes from a backup. It lacks everything signed since that backup. If a later ceremony has set a last epoch for the key
+    /// shares, the ledger lacks that too. This state takes precedence over [`History::AfterCharon`].
     Restored,
 }
 
@@ -81,13 +82,14 @@ pub enum Phase {
 /// The decision whether a starting node runs the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
-    /// The operator skips the doppelganger check. If a check is unfinished, later starts do not resume it either.
+    /// The operator has chosen to skip the doppelganger check. Any unfinished check is abandoned, so it does not resume at a later start.
     Skipped,
     /// No check is needed, because only the cluster itself has signed with the keys.
     Needless,
     /// An earlier start has begun a doppelganger check, and this start continues it.
     GoesOn,
-    /// A doppelganger check begins if this is the first start, and the shares were split from existing validator keys.
+    /// A doppelganger check begins if two conditions hold: this is the first start, and the key shares were made by splitting existing
+    /// validator keys.
     IfKeysWereSplit,
 }
 
@@ -104,13 +106,13 @@ impl UnusedShares {
         Some(UnusedShares { first_epoch: Epoch(last_old_epoch.0.checked_add(1)?) })
     }
 
-    /// Returns when the nodes switch to these shares, which is after the duties of the old shares' last slot.
+    /// Returns the time at which the nodes switch to these key shares. The switch comes after the duties of the old shares' last slot.
     pub fn switch_time(self, spec: &Spec) -> Time {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Unused shares have signed nothing, so they can skip the rollback check until their first slot ends. Returns the time from which the
-    /// ledger is trusted, or `None` after that slot.
+    /// Returns the time from which the ledger is trusted. Unused key shares have signed nothing, so the node can skip the rollback check
+    /// until their first slot ends. Returns `None` after that slot.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -120,7 +122,8 @@ impl UnusedShares {
         if now.0 >= end_of_first_slot {
             return None;
         }
-        // Trust from now. If the first slot has begun, backdate to just before it, so that its duties still run.
+        // Normally the ledger is trusted from `now`. If the first slot has already begun, return a time just before that slot. The node can
+        // then still perform that slot's duties.
         let just_before_first_slot = Time(begin - 1);
         Some(now.min(just_before_first_slot))
     }
@@ -134,7 +137,7 @@ impl NodeState {
             Markers { is_after_charon: true, .. } => History::AfterCharon,
             _ => History::Own,
         };
-        // The marker file `keys-watched` exists during a doppelganger check, and makes the node wait.
+        // The marker file `keys-watched` exists during a doppelganger check. While the file exists, the node waits.
         let wait = if !markers.are_keys_watched {
             None
         } else if history == History::Restored {
@@ -152,8 +155,8 @@ impl NodeState {
         NodeState { history, wait, phase, left: markers.left, unused: markers.unused }
     }
 
-    /// Whether the node still counts as restored from a backup. It does until the rollback check and the doppelganger check have both
-    /// passed.
+    /// Whether the node still counts as restored from a backup. That state ends once both the rollback check and the doppelganger check
+    /// have passed.
     pub fn is_restored(self) -> bool {
         self.history == History::Restored
     }
@@ -163,13 +166,13 @@ impl NodeState {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether this directory records that the operator left any cluster. If not, the caller can skip loading the lock for
-    /// [`has_left`](NodeState::has_left).
+    /// Whether the operator has left any cluster, according to the data directory. If not, the caller does not need to load the lock and
+    /// call [`has_left`](NodeState::has_left).
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
 
-    /// Whether the operator has left the cluster of this lock, so that the node does not run any more.
+    /// Whether the operator has left the cluster with this lock hash. After the operator has left, the node no longer runs.
     pub fn has_left(self, lock_hash: Root) -> bool {
         self.left == Some(lock_hash)
     }
@@ -184,8 +187,8 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped. False for a restored ledger, and for one created on migration from Charon: both can lack
-    /// signatures.
+    /// Whether the rollback check may be skipped. False if the ledger was restored from a backup, or was created during a migration from
+    /// Charon. Such a ledger can lack signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
@@ -202,7 +205,7 @@ impl NodeState {
         if has_unfinished_check {
             return Watch::GoesOn;
         }
-        // The old shares attested until just now, and the check would mistake that for a doppelganger.
+        // The old key shares were attesting until just now. The check would mistake their attestations for a doppelganger's.
         if has_new_shares {
             return Watch::Needless;
         }

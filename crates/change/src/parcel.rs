@@ -1,5 +1,5 @@
-//! Parcels: encrypted copies of a node's new key shares, which its peers store (docs/protocol/recovery.md). The secret key that decrypts a
-//! parcel is only in the node's earlier backups.
+//! A *parcel* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the parcel. Only the
+//! node's earlier backups hold the decryption key.
 //!
 //! A parcel also names the epoch after which its shares take over. The node signs the whole parcel. So a peer can withhold a parcel, but
 //! cannot forge it or change that epoch.
@@ -17,12 +17,12 @@ const DOMAIN: &[u8] = b"phalanx parcel 1";
 /// The maximum size of a parcel's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
-/// The most recovery keys that a node keeps: the key of its first backup, and the keys of its latest backups.
+/// The maximum number of recovery keys that a node keeps. It keeps the keys of its first backup and of its latest backups.
 const MOST_KEYS: usize = 16;
 
 /// A lock's place in the sequence of its cluster's locks.
 ///
-/// A change either replaces the key shares or adds validators. So of two locks, the newer has a later `last_old_epoch`, or else more
+/// A change either replaces the key shares or adds validators. So a newer lock has a later `last_old_epoch`, or the same epoch and more
 /// validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
@@ -37,7 +37,7 @@ pub struct Generation {
 }
 
 impl Generation {
-    /// Returns the generation of a lock whose key shares began after `last_old_epoch`.
+    /// Returns the generation of `lock`. `last_old_epoch` is the last epoch in which the previous key shares could sign.
     pub fn of(lock: &Lock, last_old_epoch: Option<Epoch>) -> Generation {
         Generation {
             lock: lock.lock_hash,
@@ -47,23 +47,26 @@ impl Generation {
         }
     }
 
-    /// Whether a node may switch from `present` to `self`. `present_expiry` is the proven last epoch of `present`'s key shares, if any.
+    /// Whether a node may switch from `present` to `self`. `present_expiry` is the last epoch in which the present key shares may sign, if
+    /// that epoch is proven.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
-        // A generation's shares begin after its `last_old_epoch` (`None` for the first shares), so higher means newer.
+        // A generation's key shares start to sign after its `last_old_epoch`. So a higher epoch means newer shares. The first generation
+        // has `None`.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The parcel's shares must begin after ours expire. If our expiry is unknown, accept the parcel.
+        // The key shares in the parcel must start to sign only after ours expire. If we do not know when ours expire, skip this check.
         let is_free_of_overlap = present_expiry.is_none_or(|expiry| self.last_old_epoch >= Some(expiry));
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
     /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
     ///
-    /// `self` is the generation of the restored lock. Returns `None` if there is no newer parcel, and no proof that this lock was replaced.
+    /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer parcel nor a proof that this lock was
+    /// replaced.
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
@@ -109,7 +112,8 @@ impl RecoveryKeys {
         self.0.is_empty()
     }
 
-    /// Adds the key of a new backup. Beyond the limit, the second oldest key is dropped, so that the first backup stays usable.
+    /// Adds the recovery key of a new backup. If there are too many keys, drops the second oldest. The oldest key is kept, so that the
+    /// first backup stays usable.
     pub fn add(&mut self, key: RecoveryKey) {
         self.0.push(key);
         if self.0.len() > MOST_KEYS {
@@ -122,8 +126,8 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
     /// would let a thief of such a backup bypass the passphrase.
     ///
-    /// Exception: a parcel exists, and only backups of `lock` remain. Discarded backups can still open that parcel, so it must be replaced,
-    /// and the backups of `lock` are the only recipients left.
+    /// There is one exception: a parcel already exists, and all backups of other locks were discarded. The discarded backups can still open
+    /// that parcel, so it must be replaced. The new parcel is then encrypted to the backups of `lock`, because no others remain.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
@@ -140,7 +144,7 @@ impl RecoveryKeys {
     }
 }
 
-/// Returns the hash by which a parcel's label identifies its recovery keys.
+/// Hashes a list of recovery keys. A parcel's label uses this hash to identify the parcel's recipients.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
@@ -148,7 +152,7 @@ pub fn recipients_hash(recipients: &[&str]) -> Root {
 /// The unencrypted header of a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// Identifies the lock that the parcel's key shares belong to, and that lock's place among the cluster's locks.
+    /// Identifies the cluster lock of the parcel's key shares. Also gives that lock's place in the sequence of the cluster's locks.
     pub generation: Generation,
     /// The node whose key shares the parcel contains.
     pub node: NodePublicKey,
@@ -162,8 +166,8 @@ impl Label {
     /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks. `all` lists the parcels that the
     /// node stores.
     ///
-    /// A former lock's parcel might be the only backup of its sender's shares, so keep it until the sender sends a current parcel or
-    /// leaves.
+    /// A parcel for a former lock might be the only backup of the sender's key shares. So it is kept until the sender sends a parcel for
+    /// the present lock, or leaves the cluster.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         let is_senders_only_backup = present.nodes.contains(&self.node) && !is_replaced;
@@ -183,7 +187,7 @@ impl Label {
 #[serde(try_from = "Unverified")]
 pub struct Parcel(Unverified);
 
-/// The fields of a parcel, without any guarantee about the signature.
+/// The fields of a parcel. The signature may be invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Unverified {
     label: Label,
@@ -211,8 +215,8 @@ impl Parcel {
         Parcel(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }
 
-    /// Parses a parcel and verifies its signature. Returns `None` for a damaged parcel or other data. Tolerates the changes of text
-    /// encoding that an editor or a mail program makes.
+    /// Parses a parcel and verifies its signature. Returns `None` for a damaged parcel or other data. Still accepts a parcel if an editor
+    /// or a mail program has changed its text encoding.
     pub fn parse(json: &[u8]) -> Option<Parcel> {
         cluster::text::from_json(json).ok()
     }

@@ -5,13 +5,13 @@ use crate::limits::{LIFETIME_S, PER_AUTHOR};
 /// Why a board refuses to sign or accept a statement. Each message is written to follow a prefix such as "cannot approve: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The statement is not signed by the operator that it names, or is for another lock.
+    /// The statement lacks the signature of its claimed author, or belongs to another cluster lock.
     #[error("it is not signed by an operator for this cluster lock")]
     Forged,
     /// The change cannot be made.
     #[error("{0}")]
     Impossible(String),
-    /// The suggestion is dated ahead, has expired, or has an invalid lifetime.
+    /// The suggestion is dated in the future, has expired, or has an invalid lifetime.
     #[error("it is dated ahead, has expired, or would wait for more than {} days", LIFETIME_S / 86_400)]
     Time,
     /// The author has reached the limit of suggestions.
@@ -36,7 +36,7 @@ pub enum Refusal {
         "it conflicts with suggestion {0}, which this operator has approved. Wait until that is carried out, or run `phalanx decline {0}`"
     )]
     Conflict(String),
-    /// The node has already released its signatures or finished the change, which cannot be undone.
+    /// The node has already released its signatures or finished the change. Neither can be undone.
     #[error("this node has done its part of the change already, and that cannot be taken back")]
     TooLate,
 }

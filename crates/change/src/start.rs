@@ -1,5 +1,5 @@
-//! The decisions at a node's start: whether it runs, whether it switches to its next lock, and which checks precede signing. The node and
-//! the simulator share this code.
+//! Decides three things when a node starts: whether the node runs, whether it switches to its next lock, and which checks it must pass
+//! before signing. The node and the simulator share this code.
 //!
 //! ```text
 //!   first_action ──► FirstUse::at, for unused key shares ──► Precautions::of ──► the engine runs
@@ -30,7 +30,7 @@ pub struct PendingLock {
     pub is_ceremony_over: bool,
 }
 
-/// Decides whether a starting node refuses to run, first switches to its next lock, or runs with its present lock. `now` is the current
+/// Decides what a starting node does first: refuse to run, switch to its next lock, or run with its present lock. `now` is the current
 /// epoch, or `None` while the chain's constants are not known.
 pub fn first_action(
     has_left: bool,
@@ -52,14 +52,14 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// How a starting node treats key shares that a marker file shows to be unused. Unused shares need no rollback check.
+/// What a starting node does if a marker file says that its key shares are unused. Unused shares need no rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
     /// Wait until the peers restart with the new key shares, at the given time. The "unused shares" marker is kept, so that the node
     /// resumes the wait after a restart.
     WaitUntil(Time),
-    /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. If that file stayed, a later
-    /// start would skip the rollback check although the shares have signed.
+    /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
+    /// would still treat the shares as unused, and would skip the rollback check.
     Begin {
         /// If `Some`, the node skips the rollback check, and treats this time as its start time. See [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
@@ -67,18 +67,19 @@ pub enum FirstUse {
 }
 
 impl FirstUse {
-    /// Decides whether a node that starts `now` may begin to use its new key shares, or has to wait until the cluster switches to them.
+    /// Decides whether a starting node may use its new key shares `now`. If not, the node has to wait until the cluster switches to them.
     pub fn at(shares: UnusedShares, now: Time, spec: &Spec) -> FirstUse {
         let moment = shares.switch_time(spec);
         if now < moment {
             return FirstUse::WaitUntil(moment);
         }
-        // A node that is in time for the shares' first slot gets a `trusted_since`, and skips the rollback check.
+        // If the node starts in time for the first slot of the new key shares, `trusted_since` is set. The node then skips the rollback
+        // check.
         FirstUse::Begin { trusted_since: shares.trusted_since(now, spec) }
     }
 }
 
-/// The inputs from which [`Precautions::of`] chooses a starting node's checks: the operator's settings, and whether the key shares are new.
+/// The operator's settings, and whether the key shares are new. [`Precautions::of`] uses these inputs to choose the node's startup checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Circumstances {
     /// Whether the operator has passed `--trust-ledger`.
@@ -87,8 +88,8 @@ pub struct Circumstances {
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether the new key shares have certainly signed nothing. That holds if the node starts with them for the first time, and their
-    /// first slot is not over.
+    /// Whether it is certain that the new key shares have never signed. True if this is the node's first start with these shares, and their
+    /// first slot has not ended.
     pub are_shares_unused: bool,
 }
 
@@ -109,7 +110,8 @@ impl Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =
             circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
-        // After a restore or a takeover from Charon, the ledger lacks signatures, so the rollback check always runs.
+        // The ledger lacks signatures if the node was restored from a backup or has replaced Charon. In both cases the rollback check
+        // always runs.
         let trusts_ledger = is_ledger_presumed_complete && node_state.can_trust_ledger();
         let watch = node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
         Precautions { trusts_ledger, watch, is_restored: node_state.is_restored() }

@@ -24,7 +24,7 @@ impl Id {
     }
 }
 
-/// The first eight hex digits, by which operators name a suggestion.
+/// Shows the first eight hex digits. Operators use this short form to refer to a suggestion.
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.hex()[..8])

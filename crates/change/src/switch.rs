@@ -1,4 +1,5 @@
-//! When a node switches to its next lock, and what it then does to its files (docs/decisions/0019-a-change-is-a-restart.md).
+//! Decides when a node switches to its next cluster lock, and how the switch changes the node's files
+//! (docs/decisions/0019-a-change-is-a-restart.md).
 
 mod operations;
 
@@ -8,28 +9,29 @@ use qbft::PeerIndex;
 pub use self::operations::{Operation, Plan};
 pub use crate::node_state::UnusedShares;
 
-/// For how many epochs a node delays its switch to a lock with more validators, while a peer has not finished the ceremony.
+/// After a ceremony that adds validators, a node waits for its peers to finish before it switches to the new lock. This is the longest
+/// wait, in epochs.
 const CEREMONY_WAIT_EPOCHS: u64 = 10;
 
-/// The maximum number of times that a node postpones its restart because too few other nodes can sign. Without this limit, a dead peer
-/// would block a change for ever.
+/// A node postpones its restart if too few other nodes can sign, but at most this many times. Without this limit, a dead peer would block a
+/// change for ever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
 /// Whether pending exits are carried over to the new key shares. To carry an exit over, the node signs it again with the new shares.
 ///
-/// The operator signed each exit expecting that `threshold_before` operators must agree. A lower threshold would let fewer operators
-/// complete the exit. So in that case, nothing is carried over.
+/// When the operator signed an exit, `threshold_before` operators had to agree. A lower threshold would let fewer operators complete that
+/// exit. So if the threshold drops, no exit is carried over.
 pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }
 
-/// Whether a node has waited long enough for its peers to finish a ceremony that adds validators. The node got the new lock in the epoch
-/// `since`.
+/// Whether a node has waited long enough for its peers to finish a ceremony that adds validators. `since` is the epoch in which the node
+/// got the new cluster lock.
 pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
 
-/// Returns how many epochs it takes, at most, until all running nodes have switched to a lock with more validators.
+/// Returns the maximum number of epochs that the running nodes need to switch to a lock that adds validators.
 pub fn max_switch_epochs(nodes: usize) -> u64 {
     // Each node gets a turn to restart every `nodes` epochs, and can skip up to `MAX_POSTPONEMENTS` turns.
     let turns_per_node = MAX_POSTPONEMENTS + 1;
@@ -45,7 +47,7 @@ pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
     Epoch(next + epochs_to_wait)
 }
 
-/// Returns the next slot after `now` in which this node may restart with the same lock. Nodes restart two slots apart.
+/// Returns this node's next slot after `now` for a restart that keeps the same lock. Nodes take turns, two slots apart.
 pub fn own_slot(me: PeerIndex, nodes: usize, now: Slot) -> Slot {
     let cycle_slots = 2 * nodes as u64;
     let own_offset = 2 * u64::from(me.0);

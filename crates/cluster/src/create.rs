@@ -43,7 +43,8 @@ pub struct NewNode {
     pub shares: Vec<SecretKey>,
 }
 
-/// Creates a cluster of version v1.10: keys, ENRs, deposits, registrations, and a lock that every share and every node has signed.
+/// Creates a cluster of version v1.10, with its keys, ENRs, deposits, registrations and cluster lock. Every key share and every node signs
+/// the lock.
 ///
 /// Verifies the lock before it returns.
 ///
@@ -60,8 +61,8 @@ pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -
         .map(|node| OperatorEntry { enr: node.enr.to_string(), ..OperatorEntry::default() })
         .collect();
     let definition = define(options, secret_keys.len(), operators, randomness)?.with_hashes()?;
-    // A new key gets the earliest timestamp that relays accept: genesis. An existing key gets the current time, to supersede its earlier
-    // registration.
+    // The registration of a new key is dated at genesis, the earliest time that relays accept. The registration of an existing key gets the
+    // current time, so that it supersedes the earlier one.
     let genesis_time = options.network.genesis_time;
     let registered_at = if are_keys_new { genesis_time } else { genesis_time.max(options.timestamp) };
     let mut validators = Vec::new();
@@ -114,7 +115,8 @@ fn distribute_shares(
     Ok(keys)
 }
 
-/// Builds a validator's entry in the lock. The whole key signs the builder registration. A new key also signs its deposits.
+/// Builds a validator's entry in the lock. `secret` is the validator's whole key, and signs the builder registration. If the key is new, it
+/// also signs the deposits.
 fn validator_entry(
     definition: &Definition,
     network: &Network,
@@ -140,11 +142,11 @@ fn validator_entry(
     Ok(definition.validator(position, key, shares, deposits, registration))
 }
 
-/// Hashes the lock and has every share and every node sign the hash.
+/// Hashes the cluster lock. Signs the hash with every key share and with every node's key.
 fn sign_lock(definition: Definition, validators: Vec<Validator>, nodes: &[NewNode]) -> Result<Lock, Error> {
     let mut lock = Lock::unsigned(definition, validators)?;
     let hash = lock.lock_hash.as_bytes();
-    // The sum of all shares' signatures equals the signature by the sum of the shares.
+    // Add up the key shares and sign once. The result is the same as signing with each share and adding up the signatures.
     let sum = SecretKey::sum(nodes.iter().flat_map(|node| &node.shares)).map_err(Error::Split)?;
     lock.signature_aggregate = sum.sign(hash).to_bytes().to_vec();
     lock.node_signatures = nodes.iter().map(|node| node.key.sign(hash).to_vec()).collect();

@@ -107,7 +107,7 @@ impl From<GroupKey> for Seat {
 }
 
 impl Signed {
-    /// The root by which partial signatures of the same message are grouped (last column of docs/protocol/wire.md 3.1).
+    /// Returns the root that is used to group partial signatures of the same message (last column of docs/protocol/wire.md 3.1).
     pub fn root(&self) -> Root {
         match self {
             Signed::Attestation { data, .. } => data.root(),
@@ -175,14 +175,14 @@ impl Signed {
         }
     }
 
-    /// Returns the [`Seat`], which tells this signature apart from the validator's other signatures in the same duty.
+    /// Returns this signature's [`Seat`]. A validator can have several signatures in one duty, and the seat identifies each of them.
     pub fn seat(&self, key: GroupKey) -> Seat {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
-                // A builder request has no subcommittee, so that field holds a builder ID. The ID is derived from the hash of
-                // `request.data`, a host name or a value agreed with the builder.
+                // A builder request has no subcommittee, so the subcommittee field holds a builder ID instead. The ID is derived from the
+                // hash of `request.data`. That data is either a host name or a value agreed with the builder.
                 let builder_hash = request.data.root().0;
                 let builder_id: [u8; 8] = std::array::from_fn(|index| builder_hash[index]);
                 SubcommitteeIndex(u64::from_le_bytes(builder_id))

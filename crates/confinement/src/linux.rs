@@ -105,8 +105,8 @@ pub fn detach(name: &CStr) -> io::Result<()> {
         if let Some(descriptor) = number
             && descriptor > libc::STDERR_FILENO
         {
-            // SAFETY: no Rust value owns a descriptor yet. `read_dir`'s own descriptor is listed but already closed; closing it gives a
-            // harmless EBADF.
+            // SAFETY: no Rust value owns a descriptor yet. The list includes the descriptor of `read_dir`, which is already closed. Closing
+            // it again gives a harmless EBADF.
             unsafe { libc::close(descriptor) };
         }
     }
@@ -123,7 +123,7 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
         return Err(io::Error::other("the process has more than one thread"));
     }
     let open = |path| rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
-    // Skip the paths that do not open: no system has all of the usual library directories.
+    // No system has all of the usual library directories, so skip any path that cannot be opened.
     let places: Vec<OwnedFd> = readable.iter().filter_map(|path| open(path.as_path()).ok()).collect();
     // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
@@ -168,7 +168,7 @@ pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -
     std::process::exit(libc::WEXITSTATUS(status))
 }
 
-/// Uses Landlock to limit this thread and its future children to reading the files beneath `readable`.
+/// Restricts file access with Landlock. Afterwards, this thread and its future children can only read the files beneath `readable`.
 fn restrict_file_access(readable: &[OwnedFd]) -> io::Result<()> {
     let restrict = || {
         let mut rules = Ruleset::default().handle_access(AccessFs::from_all(LANDLOCK))?.create()?;

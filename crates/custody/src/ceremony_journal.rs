@@ -1,11 +1,11 @@
-//! The journal of a key ceremony: all inputs of a node, so that it can resume after a crash.
+//! The journal of a key ceremony. It stores all of a node's inputs, so that the node can resume after a crash.
 //!
 //! The journal is an SQLite file of encrypted entries. Each entry is on disk before the node acts on it, so the entries determine what the
 //! node has sent. The file is removed when the ceremony is over.
 //!
 //! Entries contain parts of new keys, so they are encrypted with AES-256-GCM, using the entry's number as the nonce. The key is derived
-//! from the journal's salt, the node's identity key and the new keystores' passphrase, if any. Only the passphrase protects against theft
-//! of the disk, which holds the other two.
+//! from the journal's salt, the node's identity key and the new keystores' passphrase, if any. The salt and the identity key are on the
+//! disk. So if the disk is stolen, only the passphrase protects the entries.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -120,7 +120,8 @@ impl CeremonyJournal {
         for (expected, row) in (0..).zip(rows.map_err(failed)?) {
             let (number, sealed) = row.map_err(failed)?;
             let payload = Payload { msg: &sealed, aad: self.ceremony.as_bytes() };
-            // A gap in the numbers means that an entry is lost, and a replay without it could contradict what the node has sent.
+            // A gap in the numbers means that an entry is lost. Without that entry, a replay could contradict messages that the node has
+            // already sent.
             let is_in_order = number == expected as i64;
             let decrypted =
                 if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
@@ -168,7 +169,7 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// Returns the journal's salt, after checking that the journal belongs to `ceremony`. Stores a random salt in a new journal.
+/// Checks that the journal belongs to `ceremony`, and returns the journal's salt. If the journal is new, a random salt is stored first.
 fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8; 32], Error> {
     let failed = |error| database_error(path, &error);
     let known = connection

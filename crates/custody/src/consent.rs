@@ -1,4 +1,5 @@
-//! The operator's consent to sign an exit, a registration or a deposit. These messages move money, and no duty needs them.
+//! The operator's consent to sign an exit, a registration or a deposit. These messages need consent because they move money and are not
+//! part of any duty.
 
 use bls::{PublicKey, ShareIndex, Signature};
 use cluster::{GroupKey, Lock, Signed};
@@ -24,7 +25,8 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Returns consent for the `exits` that the old share has validly signed, so that the new share can sign them again.
+    /// Returns consent to sign `exits` again with the new key share. The consent covers only the exits that have a valid signature from the
+    /// old key share.
     ///
     /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(

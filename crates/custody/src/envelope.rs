@@ -32,8 +32,8 @@ impl EnvelopeKey {
 
     /// Encrypts signatures into an envelope. Returns `None` if `recipient` is not a valid public key.
     ///
-    /// The returned values are not signatures. They are the ciphertext, cut into pieces of a signature's length so that the nodes can relay
-    /// it.
+    /// The returned values are not signatures. They are pieces of the ciphertext. Each piece is as long as a signature, so that the nodes
+    /// can relay it.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;

@@ -124,7 +124,8 @@ pub enum Error {
         /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
-    /// The ledger belongs to the expiring key shares of another lock. This lock's shares need their own ledger.
+    /// The ledger belongs to another cluster lock, whose key shares have an expiry epoch. The key shares of this lock need their own
+    /// ledger.
     #[error(
         "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
          new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()
@@ -230,7 +231,7 @@ pub enum Error {
         /// The keystore.
         path: PathBuf,
     },
-    /// Neither the keystores nor the remote signers have a key share that a command needs.
+    /// A command needs a key share that is neither in the keystores nor at the remote signers.
     #[error(
         "there is no key share of validator {key}{} in {places}. {}Name this node's keystores with --validator-keys-dir, or its \
          remote signer with --web3signer-url",
@@ -276,7 +277,7 @@ pub enum Error {
     /// A CLI command has failed to sign a message, for example an exit.
     #[error(transparent)]
     NotSigned(#[from] SignerError),
-    /// The cluster lock does not list this key share for this node.
+    /// According to the cluster lock, this key share does not belong to this node.
     #[error(
         "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"
     )]

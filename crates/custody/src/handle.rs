@@ -1,4 +1,4 @@
-//! A running node's only access to its ledger and its key shares, which may be in another process.
+//! The only way for a running node to reach its slashing ledger and its key shares. Both may live in another process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -34,7 +34,7 @@ impl CustodyHandle {
         CustodyHandle { ask: Arc::new(ask), spec: Arc::new(spec.into()) }
     }
 
-    /// Signs the messages of duties, and returns one result per message.
+    /// Signs messages for validator duties, and returns one result per message.
     ///
     /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
     /// refused.
@@ -66,7 +66,7 @@ impl CustodyHandle {
         let Some(Answer::Signed(answers)) = (self.ask)(Request::Sign(to_sign)).await else { return results };
         for ((signing_root, positions), answer) in destinations.into_iter().zip(answers) {
             let Signatures { hashed: root_on_curve, each: outcomes } = answer;
-            // The signatures of a group share one copy of the hashed root. It is `None` if nothing was signed.
+            // The signatures of a group share one copy of the hashed root. `hashed_root` is `None` if nothing was signed.
             let hashed_root =
                 root_on_curve.map(|Point(point)| Arc::new((signing_root, HashedMessage::from_point(point))));
             for (position, outcome) in positions.into_iter().zip(outcomes) {
@@ -105,8 +105,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns a signing permit for the requested blocks and attestations that the ledger has already recorded on disk. This call is only a
-    /// lookup, and records nothing.
+    /// Returns a signing permit for the requested blocks and attestations. The permit covers only those that the ledger has already
+    /// recorded on disk. This call records nothing.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
@@ -119,8 +119,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Replaces the set of slashed validators, for which the ledger permits nothing. The old set is discarded, so the next report corrects
-    /// a beacon node's mistake.
+    /// Replaces the set of slashed validators. The ledger permits nothing for these validators. The old set is discarded, so a beacon
+    /// node's mistake lasts only until the next report.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         (self.ask)(Request::SetSlashed(validators)).await;
     }
@@ -131,10 +131,10 @@ impl CustodyHandle {
         (self.ask)(Request::Expire(last)).await;
     }
 
-    /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
+    /// Updates the ledger with the signatures that peers have seen from this node. Returns the validators for which the ledger was behind.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. The ledger limits them to at most one epoch in the future, and from
-    /// then on refuses anything below the limited values.
+    /// `seen` holds each validator's highest signed epochs and slot. The ledger first caps these values at one epoch in the future. From
+    /// then on, it refuses anything below the capped values.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
@@ -145,7 +145,7 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns the ledger's recorded promise to sign nothing after a last epoch, if there is such a promise.
+    /// Returns the ledger's promise, if it has recorded one. The promise is to sign nothing after a given epoch.
     ///
     /// # Errors
     /// The ledger cannot be opened.
@@ -156,7 +156,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Deletes the ledger's records that are no longer needed. Call this when the node is idle, because permits wait meanwhile.
+    /// Deletes the ledger's records that are no longer needed. Requests for signing permits have to wait during this call, so call it when
+    /// the node is idle.
     pub async fn compact(&self) {
         (self.ask)(Request::Compact).await;
     }
@@ -164,8 +165,8 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// A `Signed::BlockRoot` has the same signing root as the full block, but must never be signed. The map key's `bool` (`can_be_in_permit`)
-/// keeps it out of the block's group.
+/// A `Signed::BlockRoot` has the same signing root as the full block, but must never be signed. The `bool` in the map key
+/// (`can_be_in_permit`) puts the two into different groups.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

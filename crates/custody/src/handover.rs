@@ -10,7 +10,8 @@ use slashing::{Handover, Interchange, Ledger, Store};
 
 use crate::epoch_clock::EpochClock;
 
-/// A ceremony's command to the ledger of the old key shares. The variants' names are sent over the control socket, so they must not change.
+/// A command that a ceremony sends to the ledger of the old key shares. Do not rename the variants, because their names are sent over the
+/// control socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
@@ -39,7 +40,8 @@ pub enum Reply {
     Refused(String),
 }
 
-/// Executes a ceremony's command on the ledger. A *promise* is the ledger's record that the key shares sign nothing after a last epoch.
+/// Executes a ceremony's command on the ledger. A *promise* is a record in the ledger. It names the last epoch in which the key shares may
+/// sign.
 ///
 /// # Errors
 /// The epoch is too large for any chain, or the store fails or has failed before.
@@ -50,7 +52,8 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
-        // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
+        // Check that no ceremony has replaced the key shares. Such a ceremony would have stored the shares' last epoch (a *promise*) in the
+        // ledger.
         Command::Unchanged => require_no_promise(ledger),
         Command::SignedUpTo => match ledger.handover() {
             Some(promise) => already_promised(promise.last_epoch),
@@ -72,7 +75,8 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], for a lock that is proven to be replaced. The shares' last epoch is then permanent.
+/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The last signing epoch of the key shares is then
+/// permanent.
 ///
 /// `Release` reports success, but changes nothing. `Promise(last)` replies `Late` if the shares have signed after `last`.
 pub(crate) fn execute_after_expiry<S: Store>(
@@ -91,8 +95,8 @@ pub(crate) fn execute_after_expiry<S: Store>(
 
 /// Refuses if the ledger already has a last signing epoch.
 ///
-/// Each ceremony checks this before it sets one, so an existing one comes from another ceremony. Two ceremonies for one lock would make two
-/// sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
+/// Each ceremony runs this check before it sets the last epoch. So if the ledger already has a last epoch, another ceremony has set it. Two
+/// ceremonies for one lock would make two sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
@@ -100,7 +104,7 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// Builds the refusal for when the ledger has already promised to sign nothing after epoch `last`.
+/// Builds a refusal with this reason: the ledger has already promised to sign nothing after epoch `last`.
 fn already_promised(last: Epoch) -> Reply {
     Reply::Refused(format!(
         "the cluster was changed before, and these key shares stop after epoch {last}. Change the new cluster lock \
@@ -109,10 +113,10 @@ fn already_promised(last: Epoch) -> Reply {
     ))
 }
 
-/// Returns the signing history with which new key shares begin, given the old shares' `last` epoch.
+/// Returns the initial signing history for new key shares. `last` is the last epoch of the old shares.
 ///
-/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. It also forbids a source below
-/// `last - 1`, because such a vote could surround the old shares' last vote.
+/// The history forbids blocks up to the end of `last`, and attestations with a target up to `last`. It also forbids attestations with a
+/// source below `last - 1`, because they could surround the last attestation of the old shares.
 ///
 /// The history's genesis validators root is zero. The node fills in the real root at its first start.
 pub fn initial_history(

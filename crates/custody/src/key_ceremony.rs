@@ -1,5 +1,5 @@
-//! Holds the secrets of a key ceremony: its seed, its state and the new key shares. The caller passes in received messages, and gets the
-//! messages to send.
+//! Holds the secrets of a key ceremony: its seed, its state and the new key shares. The caller supplies the incoming messages, and gets the
+//! outgoing messages back.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::{CeremonyJournal, Entry, Error, NodeShares, Passphrase};
 
-/// A ceremony and its journal, whose first entry is the seed.
+/// A key ceremony and its journal. The journal's first entry is the ceremony's random seed.
 pub struct KeyCeremony {
     ceremony: Ceremony,
     journal: CeremonyJournal,
@@ -19,10 +19,10 @@ pub struct KeyCeremony {
 }
 
 impl KeyCeremony {
-    /// Begins a ceremony, or reopens it from its journal. Also returns the recorded entries, whose inputs the caller must replay with
+    /// Begins a ceremony, or reopens it from its journal. Also returns the journal's entries. The caller must replay their inputs with
     /// [`step`](KeyCeremony::step).
     ///
-    /// Returns `None` if the journal's first entry, the seed, has the wrong length. The ceremony then cannot resume.
+    /// The journal's first entry is the seed. If the seed has the wrong length, the ceremony cannot resume, and the result is `None`.
     ///
     /// # Errors
     /// The journal belongs to another ceremony or node, cannot be decrypted, or is in use. Also fails if the disk fails.
@@ -46,10 +46,10 @@ impl KeyCeremony {
         Ok(Some((KeyCeremony { ceremony, journal, new_shares: NodeShares::default() }, entries.collect())))
     }
 
-    /// Whether the ceremony's journal was encrypted with this passphrase, so that the ceremony cannot resume without it.
+    /// Whether the ceremony's journal was encrypted with this passphrase. If so, the ceremony needs the passphrase to resume.
     pub fn needs_passphrase(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
         let opens_with = |candidate| CeremonyJournal::open(journal, key, candidate, ceremony).is_ok();
-        // An unprotected journal accepts any passphrase, so also check that `None` fails.
+        // An unprotected journal opens with any passphrase. So also check that the journal does not open without one.
         journal.exists() && opens_with(Some(passphrase)) && !opens_with(None)
     }
 
@@ -61,8 +61,8 @@ impl KeyCeremony {
         self.journal.append(entries)
     }
 
-    /// Works like [`Ceremony::step`], but removes the key shares from an [`Output::Store`]. [`new_shares`](KeyCeremony::new_shares) returns
-    /// them instead.
+    /// Works like [`Ceremony::step`], but removes the key shares from an [`Output::Store`]. Call [`new_shares`](KeyCeremony::new_shares) to
+    /// get the shares.
     pub fn step(&mut self, input: Input, out: &mut Vec<Output>) {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.step(input, produced));
     }
@@ -88,7 +88,8 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the new key shares as an opaque [`NodeShares`]. [`Output::Store`] omits them, because it would expose the secret keys.
+    /// Returns the new key shares as an opaque [`NodeShares`]. [`Output::Store`] does not carry the shares, so that the secret keys are not
+    /// exposed.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }
@@ -96,7 +97,8 @@ impl KeyCeremony {
     /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
     /// The signatures of the operators' wallets are not checked.
     pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
-        // The lock's node signatures prove that every operator has its shares. Locks before version 1.7 lack them, so refuse those.
+        // The node signatures in the lock prove that every operator has its shares. Locks before version 1.7 have no node signatures, so
+        // refuse such locks.
         if lock.definition.version < FormatVersion::V1_7 {
             return None;
         }
@@ -124,7 +126,7 @@ impl KeyCeremony {
         self.ceremony.last_old_epoch()
     }
 
-    /// Whether this node has signed the lock, so that another operator may already have a complete lock.
+    /// Whether this node has signed the cluster lock. If so, another operator may already hold the lock with all its signatures.
     pub fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }

@@ -39,7 +39,7 @@ pub struct OwnSignature {
     pub message: Arc<(Root, HashedMessage)>,
 }
 
-/// Secrets in memory that is neither swapped to disk nor written into core dumps, where the system allows that.
+/// Holds secrets in protected memory. If the system allows it, this memory is never swapped to disk or written to core dumps.
 struct Secrets {
     /// Keeps the memory of `keys` from being swapped. This field must be declared before `keys`, so that the memory is unlocked before it
     /// is freed.
@@ -113,7 +113,7 @@ impl Keyring {
         Keyring { validators, secrets, whole_keys: BTreeSet::new() }
     }
 
-    /// Creates a keyring that holds validators' whole keys instead of shares.
+    /// Creates a keyring that holds whole validator keys instead of key shares.
     pub fn of_whole_keys(secrets: impl IntoIterator<Item = SecretKey>) -> Keyring {
         let with_public_key =
             |secret: SecretKey| (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), secret);
@@ -160,8 +160,8 @@ impl Keyring {
 
     /// Signs `root` with the share of each validator in `keys`, on the calling thread.
     ///
-    /// Returns the root hashed to the curve, unless nothing was signed. Also returns one signature per validator, or `None` where the share
-    /// is missing.
+    /// The first result is the root's hash on the curve, or `None` if nothing was signed. The second result has one signature per
+    /// validator, or `None` where the key share is missing.
     pub(crate) fn sign_root<'a>(
         &self,
         root: Root,
@@ -215,7 +215,7 @@ impl Signer for Arc<Keyring> {
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
         let keyring = Arc::clone(self);
-        // No check is needed here: a `SigningOrder` holds only messages that have the permit or the consent that they need.
+        // No check is needed here. Every message in a `SigningOrder` already has its required permit or consent.
         let work = move || keyring.sign_all(order.messages());
         Box::pin(async { tokio::task::spawn_blocking(work).await.expect("signing does not panic") })
     }

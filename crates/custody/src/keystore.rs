@@ -1,7 +1,7 @@
 //! EIP-2335 keystores: a BLS secret, encrypted under a password.
 //!
-//! A keystore is untrusted input, so its parameters are checked before they cost memory or time. The cost of the key derivation is limited
-//! to a multiple of the cost of the EIP's own examples.
+//! A keystore is untrusted input, so its parameters are checked before any memory or time is spent on it. The key derivation may cost only
+//! a fixed multiple of what the EIP's own examples cost.
 
 mod conversion;
 mod crypto;
@@ -59,7 +59,7 @@ pub enum KeystoreFault {
     /// Not the JSON of a keystore.
     #[error("it is not an EIP-2335 keystore: {0}")]
     Malformed(String),
-    /// A version, function or parameter that the EIP does not have.
+    /// The keystore uses a version, function or parameter that EIP-2335 does not define.
     #[error("{0} is not supported")]
     Unsupported(String),
     /// Decrypting the keystore would take unreasonable memory or time.
@@ -131,7 +131,7 @@ impl Keystore {
         Ok(Keystore { json: Json::new(crypto, pubkey, SHARE_PATH) })
     }
 
-    /// Decrypts the key. Takes up to seconds and, with scrypt, hundreds of megabytes: see
+    /// Decrypts the key. This can take seconds. With scrypt, it can also use hundreds of megabytes of memory. See
     /// [`memory_bytes`](Keystore::memory_bytes).
     ///
     /// # Errors

@@ -1,7 +1,8 @@
 //! The ledger's file: an SQLite database for one process, with one sync for each commit.
 //!
 //! Permits must survive a power loss, so a commit returns only after the write-ahead log is synced (`journal_mode=WAL`,
-//! `synchronous=FULL`). A file opens only if it is this node's ledger and is intact. An empty ledger is created only on explicit request.
+//! `synchronous=FULL`). Opening fails unless the file is intact and is this node's ledger. An empty ledger is created only on explicit
+//! request.
 
 mod access;
 mod digest;
@@ -51,7 +52,7 @@ pub struct SqliteStore {
     digest: Digest,
     validators: BTreeMap<GroupKey, Validator>,
     handover: Option<Handover>,
-    /// The contents that were read when the file was opened, until `load` takes them.
+    /// The ledger's contents, as read when the file was opened. They stay here until `load` takes them.
     contents: Option<Contents>,
     added: Vec<GroupKey>,
     previous_lock: Option<Root>,
@@ -92,7 +93,7 @@ impl SqliteStore {
         }
     }
 
-    /// Opens a ledger of any owner, to export or show it. Its disk may be mounted read-only.
+    /// Opens a ledger to export or show it, without checking its owner. The disk may be mounted read-only.
     ///
     /// # Errors
     /// The errors of [`open`](SqliteStore::open), except for those about the owner.
@@ -118,7 +119,7 @@ impl SqliteStore {
 
     /// Whether a process has the ledger open now.
     pub fn is_in_use(path: &Path) -> bool {
-        // Resolve links, because the lock file is beside the real ledger file.
+        // The `.lock` file is beside the real ledger file, so resolve symbolic links.
         let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
         access::beside(path, ".lock").exists() && matches!(Lock::take(path), Err(Error::LedgerInUse { .. }))
     }
@@ -157,7 +158,7 @@ impl SqliteStore {
         write: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
     ) -> Result<(), StoreError> {
         self.require_intact()?;
-        // Set the mark first, so that it stays set after an error or a panic.
+        // Set `is_broken` before the write, so that it stays set after an error or a panic.
         self.is_broken = true;
         let done = self.transact(write);
         done.map_err(|error| {
@@ -213,7 +214,7 @@ impl Store for SqliteStore {
             floors.iter().try_for_each(|(key, floor)| state.set_floor(connection, key, floor))?;
             state.delete_below_floors(connection)
         })?;
-        // Merge the deletions into the database and begin a new write-ahead log now, so that no duty has to wait for that.
+        // Merge the deletions into the database, and begin a new write-ahead log. Do this now, so that it does not delay a duty later.
         self.start_log()
     }
 }
@@ -299,8 +300,8 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Deletes the records below their validator's *floor*, and removes the deleted rows from the digest. The floor is a lower bound that
-    /// already forbids whatever those records forbid.
+    /// Deletes each validator's records below its *floor*, and removes the deleted rows from the digest. The floor is a lower bound for
+    /// signing. It already forbids every message that conflicts with those records.
     ///
     /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The floor then
     /// forbids every vote that conflicts with the deleted attestation:

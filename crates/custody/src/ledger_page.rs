@@ -55,7 +55,7 @@ impl Page {
         }
     }
 
-    /// Returns the ledger's promise to sign nothing after a last epoch, if there is such a promise.
+    /// Returns the limit after which the ledger has promised to sign nothing, or `None` if it has made no such promise.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

@@ -3,8 +3,9 @@
 //! After a failed write, the ledger closes itself. The thread reopens the file before the next request, so signing resumes when the disk
 //! works again.
 //!
-//! An older copy may have replaced the file meanwhile. So the thread remembers each validator's highest signed epochs and slot, and the
-//! last epoch in which the key shares may sign. The thread writes these values into the reopened ledger.
+//! While the ledger was closed, its file may have been replaced by an older copy. So the thread remembers the highest epochs and slot that
+//! each validator has signed. It also remembers the last epoch in which the key shares may sign. The thread writes these values into the
+//! reopened ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
@@ -39,7 +40,7 @@ pub(crate) enum Message {
     Close(oneshot::Sender<()>),
 }
 
-/// The duration at which a ledger operation is logged as slow. A healthy disk needs only milliseconds.
+/// A ledger operation that takes this long is logged as slow. A healthy disk needs only milliseconds.
 const SLOW: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Starts the thread, and returns its queue.
@@ -61,7 +62,7 @@ where
             }
             let began = Instant::now();
             state.serve(message);
-            // Measure how long each message takes, whatever its kind: any slow message delays the permits queued behind it.
+            // A slow message of any kind delays the permit requests that wait behind it. So measure how long every message takes.
             if began.elapsed() >= SLOW {
                 tracing::warn!(
                     topic = "ledger",
@@ -87,14 +88,14 @@ struct LedgerThread<S: Store, F> {
     watermarks: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
-    /// The last epoch in which the key shares may sign, if a ceremony has set one for its handover to new shares. This limit can be
+    /// The last epoch in which the key shares may sign, if any. A ceremony sets this limit for the handover to new shares. The limit can be
     /// withdrawn.
     promised_handover: Option<Handover>,
     /// The last epoch in which the key shares may sign, once there is proof that the cluster lock was replaced. Unlike `promised_handover`,
     /// this limit is permanent.
     expiry: Option<Handover>,
-    /// The validators for which the ledger was found to be behind: this node had signed more than the ledger recorded. The next
-    /// `fast_forward` reports them to the node, and empties this list.
+    /// The validators for which this node had signed more than the ledger recorded. The next `fast_forward` reports them to the node, and
+    /// empties this list.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -119,8 +120,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Returns the current slot by the system clock. If that clock was set back, uses the thread's start time plus the monotonic time
-    /// since.
+    /// Returns the current slot according to the system clock. If that clock was set back, the time is computed instead: the thread's start
+    /// time plus the time elapsed on the monotonic clock.
     fn present(&self) -> Present {
         let (start_time, start_instant) = self.started;
         let now = SystemTime::now().max(start_time + start_instant.elapsed());
@@ -128,7 +129,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Present { slot, slots_per_epoch: self.clock.slots_per_epoch }
     }
 
-    /// Handles one message. A reply is dropped if its receiver has gone, but whatever the ledger has recorded stays recorded.
+    /// Handles one message. If the caller no longer waits for the reply, the reply is dropped. The ledger still keeps what it has recorded.
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
         // Tell the ledger the current slot, because the ledger refuses slots in the future.
@@ -158,7 +159,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                     self.execute(command, &clock).unwrap_or_else(|error| Reply::Refused(error.to_string()));
                 let _ = answer.send(reply);
             }
-            // In the two arms below, a closed ledger sends no reply. The handle reports that as an error.
+            // If the ledger is closed, the two arms below send no reply. The handle reports the missing reply as an error.
             Message::PromisedHandover(answer) => {
                 if let Some(ledger) = &self.ledger {
                     let _ = answer.send(ledger.handover());
@@ -183,10 +184,11 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Asks the ledger for a permit. Remembers each validator's highest granted epochs and slot, in case the ledger has to be reopened.
+    /// Asks the ledger for a permit. Remembers the highest epochs and slot that the ledger has granted to each validator. These are needed
+    /// if the ledger has to be reopened.
     fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
-        // Set the slashed validators each time, because a reopened ledger has forgotten them.
+        // The ledger forgets the slashed validators when it is reopened, so set them every time.
         ledger.set_slashed(self.slashed.clone());
         let permit = ledger.permit(request)?;
         for item in permit.granted() {
@@ -216,11 +218,12 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Record who is behind before writing: a failed write might still reach the disk, and hide the lag from the retry.
+        // Before writing, note the validators whose ledger records are behind `seen`. A failed write might still reach the disk. A retry
+        // would then no longer notice that the records were behind.
         let certainly_behind = ledger.lacking(&seen);
         insert_or_replace(&mut self.unreported, certainly_behind);
-        // `reconcile` stores `seen`, and returns the validators whose records are, or might be, older. Keep only the doubtful ones; the
-        // others are already in `unreported`.
+        // `reconcile` stores `seen`. It returns the validators for which the ledger is certainly or possibly behind. The certain cases are
+        // already in `unreported`, so add only the possible ones.
         let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
         let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_ledger_behind());
         self.unreported.extend(possibly_behind);
@@ -233,7 +236,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
-        // `expiry` is a permanent last signing epoch, which no command can cancel.
+        // `expiry` is the last epoch in which the key shares may sign. This limit is permanent: no command can cancel it.
         let reply = match self.expiry {
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
@@ -278,17 +281,17 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // The rollback check needs what the ledger held at process start (`inherited`). Reopening would add our own signatures to that, so
-        // keep the original.
+        // The rollback check needs `inherited`, the ledger's state when this process started. The reopened ledger also includes what this
+        // process has signed since then. So keep the original `inherited`.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
     }
 
-    /// Repairs a reopened ledger, in case an older copy has replaced its file.
+    /// Repairs a reopened ledger, because its file may have been replaced by an older copy.
     ///
-    /// Writes each validator's highest signed epochs and slot back from memory. Also writes back the last epoch in which the shares may
-    /// sign, if one is set:
+    /// This thread remembers the highest epochs and slot that each validator has signed, and writes them back to the ledger. It also writes
+    /// back the last epoch in which the shares may sign, if one is set:
     ///
     /// - `expiry` comes from a proof that the cluster lock was replaced, and is permanent.
     /// - `promised_handover` comes from a ceremony, which may still withdraw it.
@@ -315,17 +318,17 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                 validators,
                 "an older copy replaced the slashing ledger while this node was running; the missing records are restored"
             );
-            // The node learns of these validators with its next request to fast-forward the ledger.
+            // These validators are reported to the node when it next asks to fast-forward the ledger.
             self.unreported.extend(behind);
         }
         Ok(ledger)
     }
 }
 
-/// Caps `mark` at one epoch from now. `mark` is the highest epochs and slot that a peer claims this node has signed.
+/// Caps `mark` at one epoch from now. `mark` is a peer's claim about the highest epochs and slot that this node has signed.
 ///
-/// The ledger signs nothing below a mark, and never lowers it. So a mark far in the future would stop its validator permanently. An honest
-/// peer never reports more than a few slots ahead.
+/// The ledger permits no signature below a mark, and never lowers the mark. So a mark far in the future would stop its validator
+/// permanently. An honest peer never reports more than a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.

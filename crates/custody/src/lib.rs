@@ -1,4 +1,4 @@
-//! Custody of a node's key shares and of its slashing protection database, the *ledger*. This crate decides whether a share signs.
+//! Holds a node's key shares and its slashing protection database, the *ledger*. This crate decides whether a key share may sign a message.
 //!
 //! ```text
 //!   CustodyHandle ─request─► Custody ──► the ledger's thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync

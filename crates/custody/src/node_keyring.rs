@@ -1,4 +1,4 @@
-//! A keyring that its owner can fill and inspect, but that signs only through a [`CustodyHandle`](crate::CustodyHandle).
+//! A keyring that signs only through a [`CustodyHandle`](crate::CustodyHandle). The keyring's owner can still fill and inspect it.
 
 use std::sync::Arc;
 

@@ -85,7 +85,8 @@ impl NodeShares {
         Plan::change(RunningCluster { lock, shares: self.0, network, key }, change, compatibility)
     }
 
-    /// Encrypts the shares, followed by `appendix`, to the public recovery keys `recipients`. Returns `None` if no recipient is valid.
+    /// Appends `appendix` to the key shares, and encrypts the result to the public recovery keys in `recipients`. Returns `None` if no
+    /// recipient is valid.
     pub fn seal_for(&self, recipients: &[&str], appendix: &[u8]) -> Option<Vec<u8>> {
         let encrypt = || {
             let parsed: Vec<Recipient> = recipients.iter().flat_map(|text| text.parse()).collect();
@@ -101,8 +102,8 @@ impl NodeShares {
     /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
     /// parsed appendix.
     ///
-    /// If `share_count` is too low, the remaining secret keys land in the appendix. Parsing it as JSON then fails, so they are never
-    /// returned.
+    /// If `share_count` is too low, the remaining key shares are read as part of the appendix. The appendix is then invalid JSON, so the
+    /// call fails and never exposes those shares.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

@@ -1,4 +1,4 @@
-//! Signing orders, which list the messages to sign with key shares, and the interface of signers.
+//! Defines signing orders and the interface of a signer. A *signing order* lists the messages to sign with key shares.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::consent::Consent;
 use crate::permit::SigningPermit;
 use crate::signer_error::SignerError;
 
-/// A holder of key shares that signs with them, either in this process or remotely.
+/// Holds key shares and signs with them, either in this process or remotely.
 pub trait Signer: Send + Sync + fmt::Debug {
     /// Returns the signer's name for messages to the operator, such as `the remote signer https://…`.
     fn name(&self) -> String;
@@ -93,11 +93,11 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns the ledger entry (*item*) that a permit must list before this message is signed. Only attestations and full blocks have an
-    /// item.
+    /// Returns this message's ledger entry (*item*). The message is signed only if a permit lists that item. Only attestations and full
+    /// blocks have an item.
     ///
-    /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. It still needs a permit, so it is never
-    /// signed.
+    /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. A block root still needs a permit, but no
+    /// permit can list it. So a block root is never signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -113,7 +113,7 @@ impl OrderedMessage {
 /// Everything that a key share signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// A duty message or an exit for a running node to sign. Despite its name, [`Signed`] holds no signature.
+    /// What a running node signs: a message for a duty, or a voluntary exit. Despite its name, [`Signed`] holds no signature.
     Duty(Signed),
     /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
     /// root.
@@ -124,7 +124,7 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// The error for a message that lacks the authorization that its kind needs.
+/// The error for a message that lacks a required authorization: the ledger's permit or the operator's consent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NeedsAuthorization {
     /// The message is a block or an attestation, and needs a permit of the ledger.
@@ -136,7 +136,7 @@ pub enum NeedsAuthorization {
 }
 
 impl SigningOrder {
-    /// Creates an order of messages that need neither a permit nor the operator's consent.
+    /// Builds a request to sign messages that need neither a permit nor the operator's consent.
     ///
     /// # Errors
     /// A message needs a permit or the operator's consent.
@@ -168,7 +168,7 @@ impl SigningOrder {
         SigningOrder { messages: deposits.messages().iter().map(with_signing_root).collect(), until }
     }
 
-    /// Creates an order of builder registrations. Their signing roots need only the genesis fork version.
+    /// Builds a request to sign builder registrations. Their signing roots need only the genesis fork version.
     pub fn registrations(
         registrations: &Consent<ValidatorRegistration>,
         genesis: Version,
@@ -194,9 +194,9 @@ impl SigningOrder {
 
     /// Creates a signing order with the `messages` that the permit grants, and drops the other messages.
     ///
-    /// The ledger cannot check that a signing root matches the epochs or the slot that come with the root. A dishonest caller could
-    /// therefore get a permit for a slashable message by stating harmless epochs. So a grant counts only if the message itself has the
-    /// granted root, and the granted epochs or slot.
+    /// The ledger cannot check a signing root against the epochs or slot that the caller states. A dishonest caller could therefore get a
+    /// permit for a slashable message by stating harmless epochs. So this function compares each message with its grant: the root must
+    /// match, and so must the epochs or slot.
     pub fn permitted(permit: SigningPermit, messages: Vec<OrderedMessage>, until: Instant) -> SigningOrder {
         let mut granted: BTreeMap<GroupKey, Item> =
             permit.granted().iter().map(|item| (item.key, *item)).collect();
@@ -204,7 +204,7 @@ impl SigningOrder {
         for message in messages {
             let is_granted = message.item().is_some_and(|item| granted.get(&item.key) == Some(&item));
             if is_granted {
-                // Use the grant up, so that it yields only one signature.
+                // Remove the validator from `granted`, so that each grant yields only one signature.
                 granted.remove(&message.key);
                 permitted.push(message);
             }
@@ -227,7 +227,7 @@ impl SigningOrder {
         self.until
     }
 
-    /// Splits the order into one order per signer. Each part comes with the positions that its messages had in the original order.
+    /// Splits this [`SigningOrder`] into one part per signer. Each part comes with the original positions of its messages.
     pub fn split<T: Ord>(
         self,
         signer_of: impl Fn(&GroupKey) -> T,
@@ -244,8 +244,8 @@ impl SigningOrder {
 }
 
 impl Message {
-    /// Returns whether signing this message needs the ledger's permit, the operator's consent, or neither (`None`). The match lists every
-    /// kind, so that a new kind forces a decision here.
+    /// Returns whether signing this message needs the ledger's permit, the operator's consent, or neither (`None`). The `match` lists every
+    /// kind of message, so whoever adds a new kind has to make a decision here.
     pub(crate) fn required_authorization(&self) -> Option<NeedsAuthorization> {
         match self {
             Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {

@@ -3,8 +3,8 @@
 //! A [`Request`] may come from an untrusted caller. No sequence of requests can obtain a slashable pair of signatures, an exit, or a
 //! signature after the key shares' last epoch.
 //!
-//! The privileged operations are methods of [`Custody`], and no request reaches them. Only the keeper calls them, either by itself or for a
-//! command on its control socket. The keeper is the process in which [`Custody`] runs.
+//! The privileged operations are methods of [`Custody`], and no request can trigger them. Only the *keeper*, the process that runs
+//! [`Custody`], calls these methods. The keeper does so on its own initiative, or to execute a command from its control socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -56,7 +56,8 @@ impl Custody {
     fn with_ledger_thread(requests: mpsc::Sender<Message>) -> Custody {
         let state = SharedState { requests, keyring: Arc::default(), spec: Arc::default() };
         let state_for_handle = state.clone();
-        // The handle asks by calling this closure. Each request's future owns a clone of the state, so that it can outlive the call.
+        // The handle calls this closure for each request. The returned future owns a clone of the state, so the future can outlive the
+        // call.
         let ask = move |request| state_for_handle.clone().answer(request).boxed();
         let handle = CustodyHandle { ask: Arc::new(ask), spec: Arc::clone(&state.spec) };
         Custody { state, handle }
@@ -103,7 +104,7 @@ impl Custody {
         self.state.requests.closed().await;
     }
 
-    /// Closes the ledger. If the disk allows, the ledger is then a single file without a write-ahead log.
+    /// Closes the ledger. Unless the disk fails, this leaves a single ledger file and no write-ahead log.
     pub async fn close(&self) {
         self.state.ask(Message::Close).await;
     }
@@ -167,8 +168,8 @@ impl SharedState {
         tokio::task::spawn_blocking(sign_all).await.ok()
     }
 
-    /// Returns the blocks and attestations in `wanted` that the ledger has recorded on disk. Each entry of `wanted` is a message, its
-    /// signing root, and the validators that are to sign it.
+    /// Returns the blocks and attestations in `wanted` that the ledger has recorded on disk. Each entry of `wanted` holds a message, the
+    /// message's signing root, and the validators to sign with.
     async fn recorded_items(&self, wanted: &[(ReducedMessage, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
         for (message, signing_root, keys) in wanted {
@@ -180,7 +181,7 @@ impl SharedState {
         for (duty, items) in by_duty {
             let request = slashing::Request { duty, items };
             // `PermitToSign` records nothing. Its answer lists the items that the ledger has already recorded and still permits. If the
-            // request fails, the duty's items are left out, and so are not signed.
+            // request fails, none of the duty's items is added to `granted`, so none is signed.
             if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }
@@ -199,7 +200,7 @@ impl SharedState {
 /// The blocks and attestations that the ledger allows to be signed, each with its validator and its signing root.
 type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
-/// Signs `root`, the signing root of `message`, for each validator in `keys` that may sign it.
+/// Signs `message` for each permitted validator in `keys`. `root` is the message's signing root.
 ///
 /// A block or an attestation must be in `granted`. Any other message must be harmless: signing it cannot get a validator slashed, make it
 /// exit, or move funds.
@@ -216,7 +217,8 @@ fn sign_if_permitted(
     };
     let permitted_keys = keys.iter().filter(|key| is_permitted(key));
     let (hashed, signatures) = keyring.sign_root(root, permitted_keys);
-    // `signatures` has one entry per permitted key (`None` if the keyring lacks the share). Merge in the refusals, in the order of `keys`.
+    // `signatures` has one entry per permitted key (`None` if the keyring lacks the share). Add an entry for each refused key, so that the
+    // result follows the order of `keys`.
     let mut signatures = signatures.into_iter();
     let mut results = Vec::with_capacity(keys.len());
     for key in keys {

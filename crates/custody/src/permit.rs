@@ -1,5 +1,5 @@
-//! Nothing is signed without a [`SigningPermit`]. For key shares, only a ledger on disk grants one. A plain [`Permit`] is not enough,
-//! because it may come from an in-memory ledger.
+//! Nothing is signed without a [`SigningPermit`]. To sign with key shares, that permit must come from a ledger on disk. A plain [`Permit`]
+//! is not enough, because it may come from an in-memory ledger.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Refusal, Request, Store};
@@ -26,7 +26,7 @@ pub struct SigningPermit {
 }
 
 impl SigningPermit {
-    /// Converts a ledger's permit, and keeps only the grants of the validators that `may_sign` accepts.
+    /// Converts a permit from the ledger. Keeps a validator's grants only if `may_sign` returns true for that validator.
     pub(crate) fn new(permit: &Permit, may_sign: impl Fn(&GroupKey) -> bool) -> SigningPermit {
         let granted = permit.granted().iter().filter(|item| may_sign(&item.key)).copied().collect();
         SigningPermit { granted, refused: permit.refused().to_vec() }
@@ -56,7 +56,7 @@ impl LedgerStore for SqliteStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         // Find the validators whose message the ledger has already recorded.
         let recorded = ledger.permit_again(request)?;
-        // This store writes synchronously, so no recorded message still waits for the disk.
+        // This store writes synchronously, so every recorded message is already on disk.
         let may_sign = |_: &GroupKey| true;
         Ok(SigningPermit::new(&recorded, may_sign))
     }
@@ -67,7 +67,8 @@ impl LedgerStore for SqliteStore {
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         let verdicts = ledger.permit_again(request)?;
-        // This store is not durable, so return a permit for no key. The caller can still read the ledger's refusals from it.
+        // This store is not durable, so return a permit that allows no key to sign. The permit still tells the caller what the ledger has
+        // refused.
         let may_sign = |_: &GroupKey| false;
         Ok(SigningPermit::new(&verdicts, may_sign))
     }

@@ -50,7 +50,8 @@ pub enum ReducedMessage {
     Attestation(AttestationData),
     /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
-    /// Any other message, given by domain type, epoch and root. Refused if that domain type can lose stake or move funds.
+    /// Any other message, given by domain type, epoch and root. It is refused if a signature with that domain type could lose stake or move
+    /// funds.
     Other(DomainType, Epoch, Root),
 }
 
@@ -122,7 +123,7 @@ impl ReducedMessage {
         eth::signing_root(root, spec.domain(purpose, epoch))
     }
 
-    /// Returns the duty and the entry that the ledger must have recorded, if the message is a block or an attestation.
+    /// For a block or an attestation, returns the duty and the entry that the ledger must have recorded. Returns `None` for other messages.
     pub(crate) fn ledger_entry(&self) -> Option<(DutyId, Signable)> {
         match *self {
             ReducedMessage::Attestation(AttestationData { slot, source, target, .. }) => Some((

@@ -31,11 +31,11 @@ pub struct SecretShare {
 }
 
 impl ShareDirectory<'_> {
-    /// Decrypts all keystores and returns the secret shares, for operations that need the secrets and not only signatures.
+    /// Decrypts all keystores and returns the secret shares. Use this when an operation needs the secrets themselves, not just signatures.
     ///
     /// # Errors
-    /// Fails if a keystore cannot be opened. Also fails if a share is missing and the directory has a keystore that is not in the lock,
-    /// which suggests that the keystores belong to another lock.
+    /// Fails if a keystore cannot be opened. A keystore that the lock does not list is an error only if a share is also missing. The
+    /// keystores then probably belong to another lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let loaded = load_directory_with(self.path, self.passphrase)?;
@@ -48,7 +48,8 @@ impl ShareDirectory<'_> {
             }
         }
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        // Ignore an unlisted keystore if all shares are present. If a share is missing, report the unlisted keystore as the likely cause.
+        // Ignore keystores that the lock does not list, unless a key share is missing. In that case such a keystore is the likely cause, so
+        // return its error.
         if let Some(error) = unlisted_keystore_errors.into_iter().next()
             && validators.len() < lock.validators.len()
         {
@@ -71,7 +72,7 @@ impl ShareDirectory<'_> {
         Ok(NodeShares::from(shares))
     }
 
-    /// Checks that every validator's share with the number `share_number` is present and decrypts.
+    /// Checks that the key share number `share_number` is present for every validator, and can be decrypted.
     ///
     /// # Errors
     /// As [`ShareDirectory::shares_of_node`].
@@ -79,7 +80,8 @@ impl ShareDirectory<'_> {
         self.shares_of_node(lock, share_number).map(drop)
     }
 
-    /// Decrypts the keystores of the `wanted` validators into one keyring per share number. Describes unusable keystores in `problems`.
+    /// Decrypts the keystores of the `wanted` validators into one keyring per share number. Adds a description of each unusable keystore to
+    /// `problems`.
     ///
     /// # Errors
     /// The directory contains a validator's whole key.

@@ -28,7 +28,7 @@ use crate::{
 /// Our announcements and those of our peers.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
-    /// The digest that we have signed for each peer and topic, and our signature.
+    /// For each peer and topic: the digest that we have endorsed, with our signature.
     endorsed: BTreeMap<(PeerIndex, Topic), (Digest, [u8; SIGNATURE_LENGTH])>,
     /// The digests of the accepted announcements. They are kept because a peer resends its announcements when it reconnects.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
@@ -131,7 +131,7 @@ impl Announcements {
             return Err(Failure::by(from, Cause::NotEndorsed(topic)));
         }
         // Require that we endorsed this digest in the current attempt. Otherwise the sender could reuse our endorsement from an earlier
-        // attempt, and get two announcements endorsed on one topic.
+        // attempt. The sender would then have two endorsed announcements on one topic.
         let endorsed_digest = self.endorsed.get(&(from, topic)).map(|(known, _)| *known);
         if endorsed_digest != Some(digest) {
             return Err(Failure::by(from, Cause::EarlierAttempt(topic)));

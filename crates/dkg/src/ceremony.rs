@@ -1,5 +1,4 @@
-//! The ceremony's state machine. All operators go through the same stages, and the work of a stage begins when all operators have reached
-//! it.
+//! The ceremony's state machine. All operators go through the same stages. A stage begins only after every operator has reached that stage.
 
 mod draft;
 mod peers;
@@ -22,7 +21,7 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether this is one of the outputs with which a ceremony finishes or fails.
+/// Whether the output belongs to the end of a ceremony, be it a success or a failure.
 ///
 /// A journal replay keeps only these outputs. [`Ceremony::resume`] then recreates whatever else is still due.
 pub fn is_final_output(output: &Output) -> bool {
@@ -43,8 +42,8 @@ pub fn is_final_output(output: &Output) -> bool {
 ///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
 ///    and need this node to finish.
 ///
-/// After a crash, create the ceremony with the same plan and seed. Replay the journal and then [`Input::Restarted`], and collect the
-/// outputs without carrying them out. [`resume`](Ceremony::resume) reduces that list to the outputs that are still due. Carry those out.
+/// After a crash, create the ceremony with the same plan and seed. Replay the journal, and then pass [`Input::Restarted`]. Collect the
+/// outputs, but do not carry them out yet. [`resume`](Ceremony::resume) selects the outputs that are still due. Carry out only those.
 ///
 /// # What the ceremony guarantees
 ///
@@ -59,7 +58,7 @@ pub struct Ceremony {
     seed: Seed,
     peers: Peers,
     stage: Stage,
-    /// Whether the current stage's work has begun, which happens when all operators have reached the stage.
+    /// Whether the work of the current stage has begun. It begins once all operators have reached the stage.
     has_stage_begun: bool,
     is_over: bool,
     announcements: Announcements,
@@ -98,8 +97,8 @@ impl Ceremony {
             return;
         }
         let applied = self.apply_input(input, out);
-        // Once the lock is complete, a peer's bad message must not make the ceremony fail. So from then on, any error of an input is
-        // ignored.
+        // Once the lock is complete, a peer's bad message must not make the ceremony fail. So from then on, errors from handling an input
+        // are ignored.
         let is_lock_complete = self.stage >= Stage::Storing;
         let result = match applied {
             Err(failure) if !is_lock_complete => Err(failure),
@@ -107,7 +106,7 @@ impl Ceremony {
         };
         if let Err(failure) = result {
             self.is_over = true;
-            // Let the old shares sign again if we have not signed the new lock: nobody can complete that lock without us.
+            // If we have not signed the new lock, nobody can complete it. In that case, let the old shares sign again.
             let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
             if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
@@ -147,8 +146,8 @@ impl Ceremony {
         self.draft.lock()
     }
 
-    /// Returns this node's key shares for a finished lock that another operator has supplied, or `None` if this ceremony did not make that
-    /// lock.
+    /// Returns this node's key shares for `lock`, a finished lock from another operator. Returns `None` if this ceremony did not produce
+    /// that lock.
     ///
     /// The caller must have verified the lock. A valid lock proves that all operators have their shares. So a node that missed the last
     /// stages of the ceremony can finish with that lock.
@@ -168,12 +167,13 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether the others can complete the lock without this node: it has signed the lock, or it is leaving and has nothing more to sign.
+    /// Whether the other operators can complete the lock without this node. That is true once this node has signed the lock. For a leaving
+    /// node, it is true once the node has nothing more to sign.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
 
-    /// Whether this node has sent its signature of the lock, or the placeholder that a leaving operator sends instead.
+    /// Whether this node has sent its signature of the cluster lock. A leaving operator sends a placeholder instead, which also counts.
     fn has_announced_signature(&self) -> bool {
         self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_stage_begun)
     }
@@ -222,8 +222,8 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // Once this node has signed the lock, it continues even if a peer gives up. This node's messages may be all that another
-            // operator still needs to finish.
+            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may still be able to finish, and
+            // may lack only this node's messages.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
@@ -305,7 +305,8 @@ impl Ceremony {
         }
     }
 
-    /// Returns operators whose signatures this stage still waits for: at least one if there are any, but not always all.
+    /// Returns operators whose signatures are still missing in this stage. The list may be incomplete, but is empty only if none are
+    /// missing.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
@@ -316,7 +317,7 @@ impl Ceremony {
         if self.is_leaving() {
             return Vec::new();
         }
-        // Each object has its own list of missing signers. Return the longest; it is empty only if nobody is missing.
+        // Each object has its own list of missing signers. Return the longest list. That list is empty only if no signer is missing.
         let objects = self.objects_to_sign();
         let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()
@@ -385,13 +386,13 @@ impl Ceremony {
         }
     }
 
-    /// Advances the key generation, and the agreement on the old shares' last epoch. Once both are complete, starts the lock draft and
-    /// returns true.
+    /// Advances two things: generating the keys, and agreeing on the last epoch of the old shares. Once both are complete, starts to draft
+    /// the cluster lock and returns true.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {
-            // The last epoch is computed from the old operators' reports of their latest signed epochs. Begin to broadcast our report, and
-            // check the reports that have arrived.
+            // Each old operator reports the latest epoch in which it has signed. These reports determine the last epoch of the old key
+            // shares. Begin to broadcast our report, and check the reports that have arrived.
             if let Some(report) = self.handover.report(&self.plan, session) {
                 self.announcements.begin_broadcast(report, out);
             }

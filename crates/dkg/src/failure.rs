@@ -42,8 +42,8 @@ pub enum Cause {
     /// An announcement without the signatures of all operators.
     #[error("it announces {0} that not all operators have endorsed")]
     NotEndorsed(Topic),
-    /// An announcement that this node does not remember endorsing. Either the sender lies, or this node has lost the journal of an earlier
-    /// attempt. In both cases, all operators have to start over.
+    /// An announcement carries this node's endorsement, but this node does not remember giving it. Either the sender is lying, or this node
+    /// has lost the journal of an earlier attempt. In both cases, all operators have to start over.
     #[error(
         "it announces {0} of an earlier attempt: it lies, or this node restarted without its journal; then all operators \
          have to start over"
@@ -75,17 +75,17 @@ pub enum Cause {
     /// Two operators announced the same ephemeral key. The ceremony cannot tell which operator copied the key.
     #[error("operators {} and {} announced the same key for the ceremony: one has copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
-    /// The operator announced public key shares that differ from the lock of the running cluster.
+    /// The operator announced its public key shares, but they differ from those in the running cluster's lock.
     #[error("its key shares are not those of the cluster lock")]
     OldShares,
     /// A message of another ceremony.
     #[error("its message belongs to another ceremony")]
     Session,
-    /// A message without a valid signature by the operator's key for the ceremony.
+    /// The message lacks a valid signature from the key that the operator uses in this ceremony.
     #[error("its message is not signed with its key for the ceremony")]
     Unsigned,
     /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
-    /// Also covers a message that the operator's role forbids, and more messages than expected.
+    /// The message may also be forbidden for the operator's role, or the operator may have sent too many messages.
     #[error("its message names other operators than itself, or operators that do not take part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.
@@ -94,12 +94,13 @@ pub enum Cause {
     /// In a resharing, the dealer distributed a secret other than its old key share.
     #[error("it distributes something else than its old share of validator {0}")]
     OldShare(u32),
-    /// At least a threshold of members have complained about a dealer, so at least one honest member got no valid share.
+    /// The number of members that complain about a dealer has reached the threshold. So at least one honest member got no valid share from
+    /// that dealer.
     #[error(
         "so many operators did not get their share of validator {0} from it that not all of them can lie"
     )]
     TooManyComplaints(u32),
-    /// The share that a dealer revealed after a complaint is wrong, too.
+    /// A dealer answered a complaint by revealing the share, but the revealed share is also wrong.
     #[error("after a complaint it revealed a share of validator {0} that does not match its commitment")]
     Justification(u32),
     /// The operator's public key share does not match the commitments that this node received from the dealers. Either the operator lied,
@@ -125,8 +126,8 @@ pub enum Cause {
     /// The operator's node signature does not verify against our lock hash.
     #[error("its node signed another lock")]
     NodeSignature,
-    /// The agreed last epoch is too early, because the old shares have already signed in a later epoch. That happens if the ceremony runs
-    /// past the agreed epoch, or if too many operators report a false, low epoch.
+    /// The old key shares have already signed after the epoch that was agreed as their last. Either the ceremony ran past that epoch, or
+    /// too many operators falsely reported a low epoch.
     #[error(
         "the old key shares were to expire after epoch {last}, but have signed up to epoch {signed}: start over"
     )]

@@ -78,7 +78,7 @@ impl Frost {
         (0..).zip(&self.polynomials).filter_map(share).collect()
     }
 
-    /// Stores a dealer's commitments, after verifying the dealer's proofs that it knows the committed secrets.
+    /// Verifies and stores a dealer's commitments. The dealer must prove that it knows the committed secrets.
     pub(crate) fn take_commitments(
         &mut self,
         from: PeerIndex,
@@ -150,8 +150,8 @@ impl Frost {
         Ok(Some(Announcement::FrostKeys(claims)))
     }
 
-    /// Returns true once all operators have announced the keys that we computed, and false while keys are still missing. Fails if an
-    /// operator has announced other keys.
+    /// Returns true once all operators have announced the same keys as we computed. Returns false while an announcement is missing. Fails
+    /// if an operator has announced different keys.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
         let is_claim_missing = !self.claims.missing(self.operators()).is_empty();
         if self.computed.is_empty() || is_claim_missing {
@@ -173,7 +173,7 @@ impl Frost {
         &self.computed
     }
 
-    /// The operators whose messages are missing in the earliest round that is not complete.
+    /// Finds the earliest incomplete round, and returns the operators whose messages for that round are missing.
     pub(crate) fn missing(&self) -> Vec<PeerIndex> {
         let dealers = self.missing_deals();
         if dealers.is_empty() { self.claims.missing(self.operators()) } else { dealers }
@@ -198,7 +198,8 @@ impl Frost {
             self.commitments.iter().map(|(_, commitments)| &commitments[position]).collect();
         let summed_commitment = Commitment::sum(&commitments);
         let summed_share = SecretKey::sum(self.shares.iter().map(|(_, shares)| &shares[position]));
-        // Checking the summed share against the summed commitment is enough. Only a mismatch needs a check of each dealer.
+        // It is enough to check the sum of the shares against the sum of the commitments. Each dealer is checked separately only if the
+        // sums do not match.
         let is_valid = match (&summed_commitment, &summed_share) {
             (Ok(commitment), Ok(share)) => commitment.confirms(share_index(self.me), share),
             _ => false,
@@ -221,7 +222,8 @@ impl Frost {
         Ok(Keys { group: GroupPublicKey(sum.constant()), shares, secret })
     }
 
-    /// Returns the dealers whose share for us does not match their commitment, for the validator at `position`.
+    /// Returns the dealers that sent us a wrong share for the validator at `position`. A share is wrong if it does not match the dealer's
+    /// commitment.
     fn dealers_with_wrong_share(&self, position: usize) -> Vec<PeerIndex> {
         let mut culprits = Vec::new();
         for ((dealer, commitments), (_, shares)) in self.commitments.iter().zip(self.shares.iter()) {

@@ -16,8 +16,8 @@ use qbft::{PeerIndex, faults};
 use crate::per_operator::PerOperator;
 use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 
-/// For how many epochs after the ceremony the old shares remain in use. Operators thus have about an hour to start their nodes with the new
-/// lock.
+/// The old key shares remain in use for this many epochs after the ceremony. Operators thus have about an hour to start their nodes with
+/// the new lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
 /// This node's progress in agreeing on the last epoch in which the old shares may sign.
@@ -32,7 +32,7 @@ pub(crate) struct HandoverAgreement {
 }
 
 impl HandoverAgreement {
-    /// Asks our ledger for its last signed epoch, if this node has old shares that will expire.
+    /// If this node has old key shares that will expire, asks the ledger for the last epoch in which they signed.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
             self.is_asked = true;
@@ -40,16 +40,16 @@ impl HandoverAgreement {
         }
     }
 
-    /// Stores the last signed epoch that our ledger has returned. Ignores the epoch if we have not asked the ledger, or already have its
-    /// answer.
+    /// Stores our ledger's answer: the last epoch in which this node has signed. Does nothing if we have not asked the ledger, or already
+    /// have its answer.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
         if self.is_asked && self.own_signed_epoch.is_none() {
             self.own_signed_epoch = Some(epoch);
         }
     }
 
-    /// Returns our *report*, which announces the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not
-    /// answered yet, or if we have already made a report.
+    /// Returns our *report*. It tells the peers the latest epoch in which our old shares may have signed. Returns `None` if our ledger has
+    /// not answered yet, or if we have already made a report.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
         // The peers compute the old shares' expiry from these reports. A second, different report could make them disagree, so report only
         // once.
@@ -97,10 +97,10 @@ impl HandoverAgreement {
     /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
     /// All operators compute the same result.
     ///
-    /// Takes the (f+1)-th highest report and adds `NOTICE_EPOCHS`. One of the top f+1 reports is honest, so f liars cannot push the result
-    /// later.
+    /// Skips the f highest reported epochs, because they may all be lies. The result is the next highest epoch plus `NOTICE_EPOCHS`. So f
+    /// liars cannot make the result too late.
     ///
-    /// Liars could make the result too early. An honest ledger that has already signed in a later epoch then refuses the result, and the
+    /// Liars could make the result too early. If an honest node has already signed in a later epoch, its ledger refuses the result, and the
     /// ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
@@ -114,8 +114,8 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the old shares' last epoch, which our ledger must record (*promise*) before we sign the new lock. Returns `None` once it is
-    /// recorded.
+    /// Returns the last epoch of the old key shares, or `None` if our ledger has already recorded it. Our ledger must record (*promise*)
+    /// this epoch before we sign the new lock.
     ///
     /// Only dealers have old shares, so any other node gets `None`.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
@@ -125,7 +125,7 @@ impl HandoverAgreement {
         self.last_epoch(plan)
     }
 
-    /// Whether this node is a dealer (it holds old shares) and the old shares' last epoch is agreed.
+    /// Whether this node holds old key shares, and the operators have agreed on the last epoch for those shares.
     pub(crate) fn limits_our_shares(&self, plan: &Plan) -> bool {
         self.last_epoch(plan).is_some() && plan.is_dealer(plan.me())
     }
@@ -134,15 +134,15 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the failure for a handover that comes too late: the old shares have already signed in the epoch `signed`, which is after the
-    /// agreed last epoch.
+    /// Returns the failure for old key shares that have already signed after their agreed last epoch. `signed` is the epoch in which they
+    /// signed.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
-        // The ledger is asked to accept the last epoch only after that epoch is agreed, so the fallback to 0 is never used.
+        // The operators agree on the last epoch before the ledger is asked to accept it. So the fallback to 0 is never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Call this after a restart. Asks our ledger again for its last signed epoch, if the ledger has not answered.
+    /// Call this after a restart. If our ledger has not answered the request for its last signed epoch, repeats that request.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_asked && self.own_signed_epoch.is_none() {
             out.push(Output::AskSignedUpTo);
@@ -150,10 +150,11 @@ impl HandoverAgreement {
     }
 }
 
-/// Hashes the session together with the reporting operator, because an endorsed report does not name its sender.
+/// Hashes the session together with the number of the reporting operator. This ties a report to its sender, whom the endorsed report does
+/// not name.
 ///
-/// Otherwise a liar could send some peers an honest operator's report as its own, and other peers its real one. The peers would compute
-/// different last epochs.
+/// Without this hash, a liar could pass off an honest operator's report as its own. It could send that copy to some peers, and its real
+/// report to the others. The peers would then compute different last epochs.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

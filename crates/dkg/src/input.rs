@@ -88,10 +88,10 @@ pub enum Input {
     /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo). The value is the higher of two epochs: the current epoch,
     /// and the latest epoch in the old shares' ledger.
     SignedUpTo(Epoch),
-    /// The ledger has durably stored the promise that [`Output::PromiseHandover`](crate::Output::PromiseHandover) asked for.
+    /// The ledger has durably stored the promise. This input answers [`Output::PromiseHandover`](crate::Output::PromiseHandover).
     HandoverPromised,
-    /// The ledger refuses the agreed last epoch of the old shares, because they have already signed after it. The field is the epoch in
-    /// which they signed.
+    /// The old shares have already signed after their agreed last epoch, so the ledger refuses that limit. The field is the epoch in which
+    /// the shares signed.
     HandoverTooLate(Epoch),
     /// The result is on disk.
     Stored,

@@ -1,4 +1,4 @@
-//! The messages between operators. They do not name their sender, which is known from the connection.
+//! The messages between operators. The connection identifies the sender, so the messages do not name it.
 
 mod pedersen;
 
@@ -31,8 +31,8 @@ pub enum Topic {
     NodeSignature,
     /// Pedersen: the operator's ephemeral key.
     PedersenKeys,
-    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not know this topic, so no Charon node
-    /// is asked to endorse such a report.
+    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not know this topic, so Charon nodes are
+    /// never asked to endorse the report.
     SignedUpTo,
 }
 
@@ -51,8 +51,8 @@ pub enum Announcement {
     SignedUpTo {
         /// The epoch.
         epoch: Epoch,
-        /// A hash that covers the sender's number and all operators' ephemeral keys. The hash keeps anyone from replaying this announcement
-        /// as another operator's, or in a later attempt.
+        /// A hash that covers the sender's number and all operators' ephemeral keys. So nobody can replay this announcement in another
+        /// operator's name, or in a later attempt.
         session: Digest,
     },
 }
@@ -127,7 +127,7 @@ impl fmt::Debug for Share {
     }
 }
 
-/// The kinds of message that the key shares sign during a ceremony.
+/// The kinds of message that are signed with the key shares during a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignedObject {
     /// The deposits of one amount. The number is the amount's index in the ascending list of amounts.

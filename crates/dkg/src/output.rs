@@ -51,8 +51,8 @@ pub enum Output {
         /// One share for each validator.
         shares: Vec<Share>,
     },
-    /// Send a message of Pedersen's algorithm. The caller must not retry the message, because Charon mistakes a duplicate for a new
-    /// message.
+    /// Send a message of Pedersen's algorithm. Charon would treat a duplicate as a new message. So the caller must not send the message
+    /// again.
     Pedersen {
         /// The peer.
         to: PeerIndex,
@@ -66,9 +66,9 @@ pub enum Output {
         /// The signatures.
         set: Arc<SignatureSet>,
     },
-    /// Ask the old shares' ledger for its last signed epoch, and respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
+    /// Ask the ledger for the last epoch in which the old key shares signed. Respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     AskSignedUpTo,
-    /// Record in the old shares' ledger that they sign nothing after this epoch. Respond with
+    /// Store this epoch in the ledger as the last epoch in which the old key shares may sign. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.
     PromiseHandover(Epoch),

@@ -44,7 +44,7 @@ pub(crate) struct Pedersen {
     ceremony_keys: Option<CeremonyKeys>,
     sessions: BTreeMap<Digest, usize>,
     instances: Vec<Instance>,
-    /// The range of `instances` in progress. All earlier instances are complete.
+    /// The indices of the `instances` that are in progress. All earlier instances are complete.
     current: Range<usize>,
     /// The range of `instances` in the previous batch. A slower peer may still be working on that batch.
     previous: Range<usize>,
@@ -121,7 +121,8 @@ impl Pedersen {
             announced.record(key, plan.validators() as usize);
             return Ok(());
         }
-        // A list has at most one entry per new member, or one per participant. Use the larger count.
+        // Some lists in a message have at most one entry per new member, others at most one per participant. Use the larger count as the
+        // limit.
         let max_entries = plan.members().len().max(plan.operators().into());
         if message.longest_list_length() > max_entries {
             return Err(Cause::OperatorIndex);
@@ -144,8 +145,8 @@ impl Pedersen {
         // Only messages of the first batch can arrive early. For each validator in that batch, an honest peer sends at most two: its deals
         // and its responses.
         //
-        // Fail instead of dropping an excess message: the journal skips resent copies, so after a restart the message would be lost for
-        // good.
+        // Fail if the peer sends more. Dropping the extra message is not an option, because the journal skips resent copies. After a
+        // restart, the message would be lost for good.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
             // Every unexpected message is reported as `OperatorIndex`.
@@ -155,7 +156,8 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Advances batch by batch, as far as the received messages allow. Returns whether all operators have all keys.
+    /// Runs key generation for one batch of validators after another, as far as the received messages allow. Returns whether all operators
+    /// have all keys.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -181,8 +183,8 @@ impl Pedersen {
             if self.current.end == self.instances.len() {
                 break;
             }
-            // A slower peer may still need our messages of the current batch. But every peer is past the previous batch, so drop that
-            // batch's messages.
+            // A slower peer may still need our messages of the current batch. But all peers have finished the previous batch, so the
+            // messages of the previous batch can be dropped.
             self.instances[self.previous.clone()].iter_mut().for_each(Instance::drop_all_but_keys);
             let next_end = self.instances.len().min(self.current.end + self.batch_size);
             self.previous = self.current.clone();
@@ -203,8 +205,8 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. Always resends the current batch. Charon mistakes a message of a batch
-    /// it has finished for a new one, so the previous batch is resent only if the peer might still be in it.
+    /// Resends the messages that a reconnected peer may have missed. Always resends the current batch. Charon would treat a message from a
+    /// finished batch as new. So the previous batch is resent only if the peer might still be working on that batch.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -246,10 +248,10 @@ impl Pedersen {
             self.sessions.insert(session, self.instances.len());
             self.instances.push(Instance::new(validator, session));
         }
-        // `keys` contains our public key, so our secret key exists too.
+        // Our public key is in `keys`, so our secret key exists too.
         let secret_key = self.ephemeral_secret.clone().expect("ours is among them");
         self.ceremony_keys = Some(CeremonyKeys { own: secret_key, keys });
-        // Handle the messages that were queued while a key was missing.
+        // All ceremony keys are known now, so handle the queued messages that arrived early.
         let queued_messages = std::mem::take(&mut self.early_messages);
         for (from, message) in queued_messages {
             self.take(plan, from, message).map_err(|why| Failure::by(from, why))?;
@@ -258,7 +260,7 @@ impl Pedersen {
     }
 
     /// Returns the operators that the current batch is waiting for. The batch waits first for their protocol messages, and then for their
-    /// public key shares. Fails if a peer has announced key shares that differ from ours.
+    /// public key shares. Fails if a peer has announced public key shares that differ from the ones we computed.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
         if let Some(instance) =
             self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
@@ -274,7 +276,8 @@ impl Pedersen {
             if all_keys_match {
                 continue;
             }
-            // The expected key is missing. If this peer is a member and has already sent the whole batch, it sent a wrong key.
+            // An expected key is missing. If this peer gets a share and has already sent all its keys for the batch, one of those keys is
+            // wrong.
             let has_sent_all_keys = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_sent_all_keys && gets_share {
@@ -286,7 +289,7 @@ impl Pedersen {
     }
 
     /// Whether `peer` has announced the expected public key share for the validator at `position`. A leaving peer announces an empty key
-    /// instead. We wait for that only if some node might run Charon.
+    /// instead. The empty key is required only if some node might run Charon.
     fn has_announced_share_key(
         &self,
         plan: &Plan,
@@ -297,8 +300,8 @@ impl Pedersen {
         let Some(share) = plan.share_of(peer) else {
             // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
             let has_arrived = announced.empty_count > position;
-            // Charon gets confused if our deals for the next validator arrive before the peer's announcement for this validator. Wait for
-            // that announcement, unless all nodes run Phalanx.
+            // A Charon node expects the peer's announcement for this validator first, and our deals for the next validator after that. So
+            // wait for the announcement, unless all nodes run Phalanx.
             return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {
@@ -313,8 +316,8 @@ impl Pedersen {
 }
 
 impl ShareKeys {
-    /// Records a peer's announcement of a public key share. An operator that is leaving has no share and sends `None`, which is only
-    /// counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
+    /// Records a peer's announcement of a public key share. A leaving operator has no share, so its `key` is `None`. Such announcements are
+    /// only counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
     fn record(&mut self, key: Option<[u8; 48]>, max_keys: usize) {
         let Some(share_key) = key else {
             self.empty_count += 1;

@@ -23,7 +23,8 @@ pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,
     /// The signature sets that are already decoded, each in the validators' order.
     decoded_sets: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
-    /// The roots that we signed, hashed to the curve, in the validators' order. They are cached because hashing costs as much as signing.
+    /// The roots that we signed, in the order of the validators. Each root is already hashed to the curve. The hashes are cached because
+    /// hashing costs as much as signing.
     hashed: BTreeMap<SignedObject, Vec<HashedMessage>>,
 }
 
@@ -39,7 +40,7 @@ impl Signatures {
     ) {
         let Some(share) = plan.share_of(plan.me()) else { return };
         let (hashed, own_signatures) = hash_and_sign(keys, roots);
-        // The wire format needs `for_peers` sorted by public key. `own_partials` stays here, in the order of `keys`.
+        // The wire format requires `for_peers` to be sorted by public key. `own_partials` is not sent, and keeps the order of `keys`.
         let mut for_peers = Vec::new();
         let mut own_partials = Vec::new();
         for (validator, signature) in keys.iter().zip(own_signatures) {
@@ -56,7 +57,8 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decoding is slow. Once this node has signed it has nothing else to do, so it decodes the quorum's sets on arrival.
+    /// Decoding is slow. After this node has signed, it is idle. It uses that time to decode signatures from the quorum's members as soon
+    /// as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -65,7 +67,8 @@ impl Signatures {
         }
         // `hashed` gets an entry for an object when this node signs that object.
         let have_we_signed = self.hashed.contains_key(&object);
-        // Ignore a decoding error here. `partials` reports all invalid sets together, once every set has arrived.
+        // Ignore a decoding error here. Once every operator's set of signatures has arrived, the method `partials` reports all invalid sets
+        // together.
         if have_we_signed
             && is_in_quorum(plan, from)
             && let Ok(decoded) = decode_set(plan, keys, (from, &set), None)
@@ -129,7 +132,8 @@ impl Signatures {
         Ok(combined)
     }
 
-    /// Aggregates all shares' signatures of one root, and verifies the aggregate. The signature sets of all operators must have arrived.
+    /// Aggregates the signatures that all key shares have made over one root, and verifies the result. The signature sets of all operators
+    /// must have arrived.
     pub(crate) fn sum(
         &self,
         plan: &Plan,
@@ -179,8 +183,8 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // For signers outside the quorum, `decode_set` computes the expected signature from the quorum's signatures and compares the bytes.
-        // That is faster than decompressing.
+        // The signatures of the quorum determine what every other signer must have sent. So `decode_set` computes each expected signature
+        // and compares the bytes. That is faster than decompressing the received signature.
         let quorum_partials = Some(partials.as_slice());
         let other_results: Vec<_> = others
             .into_iter()
@@ -216,7 +220,7 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };
-    // The range ends at our share number, or is `1..=threshold` if our number is lower.
+    // Take `threshold` consecutive share numbers that end at our own. If our number is below the threshold, take `1..=threshold`.
     let last = own_share.number().max(plan.threshold());
     let first = last - plan.threshold() + 1;
     (first..=last).contains(&their_share.number())
@@ -240,8 +244,8 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 /// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails if `set` does not name exactly the validators of
 /// `keys`, or has an invalid point.
 ///
-/// To avoid slow point decompression, pass `known_partials` (`threshold` signatures by other operators, per validator). Each signature is
-/// then interpolated, and its bytes are compared with `set`.
+/// Decompressing points is slow, and `known_partials` can avoid that work. It holds `threshold` signatures by other operators for each
+/// validator. The expected signature is interpolated from these, and its bytes are compared with `set`.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

@@ -2,8 +2,8 @@
 //! node remembers what its peers have signed (docs/protocol/rollback-check.md).
 //!
 //! The parts are independent. `links` tracks how long each peer has been in unbroken contact with this node. `duplicates` finds peers that
-//! run twice. `own_duplicates` decides whether this node runs twice. `trust` decides whether the local ledger may be trusted, and what may
-//! be signed until then.
+//! run twice. `own_duplicates` decides whether this node runs twice. `trust` decides when the local ledger can be trusted. It also decides
+//! what may be signed before then.
 
 pub(crate) mod duplicates;
 mod links;
@@ -24,13 +24,13 @@ use links::Links;
 use own_duplicates::{OwnDuplicates, REPORT_TIMEOUT_SLOTS};
 use trust::{Clearance, Trust};
 
-/// For each validator, the highest source epoch, target epoch and block slot that one node was seen to sign.
+/// The highest source epoch, target epoch and block slot seen in one node's signatures, for each validator.
 pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 
 /// The watermarks of each peer.
 pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 
-/// What a node has seen of its peers, as it is kept on disk.
+/// A node's record of its peers' signatures, in the form that is stored on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerMemory {
     /// The highest signatures seen from each peer.
@@ -58,9 +58,11 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The timestamp of the last reply that the sender got from the recipient. It proves that the sender was running at that time.
+    /// The timestamp of the recipient's last reply, echoed back by the sender of this query. The echo proves that the sender was running at
+    /// that time.
     pub echo: Option<Time>,
-    /// Whether the sender asks for its own highest signatures, as the recipient saw them, to check its ledger.
+    /// Whether the sender wants to know the highest signatures that the recipient has seen from it. The sender uses the answer to check its
+    /// ledger.
     pub asks: bool,
 }
 
@@ -71,11 +73,11 @@ pub struct WatermarkReply {
     pub at: Time,
     /// The peer's watermarks for the querying node, if the query requested them.
     pub seen: Option<Watermarks>,
-    /// The time since which the replying peer has been running and recording signatures. Older releases do not report this.
+    /// The replying peer has been running and recording signatures since this time. Older releases do not report this.
     pub since: Option<Time>,
-    /// Since when this peer has heard from the querying node without a gap. Older releases do not report this.
+    /// The start of the replying peer's uninterrupted contact with the querying node. Older releases do not report this.
     pub linked_since: Option<Time>,
-    /// If the querying node runs more than once, the oldest of its other processes.
+    /// The oldest other process of the querying node, if several processes of that node are running.
     pub duplicate: Option<InstanceId>,
 }
 
@@ -92,7 +94,7 @@ pub(crate) struct RollbackCheck {
     /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset this time.
     recording_since: Time,
     links: Links,
-    /// When the running process of each peer began, as that process reports.
+    /// The start time of each peer's current process, as reported by that process.
     peers_began: BTreeMap<PeerIndex, Time>,
     /// The highest signatures that this process has sent to peers.
     sent: Watermarks,
@@ -102,8 +104,8 @@ pub(crate) struct RollbackCheck {
     pub(crate) trust: Trust,
     /// What this node was allowed to sign at the previous call of `poll_clearance_change`.
     previous_clearance: Clearance,
-    /// Whether the latest attestation was withheld because it could surround an attestation that the ledger lacks. That danger ends when
-    /// the chain justifies a later source epoch.
+    /// Whether the latest attestation was withheld as a possible surround vote. It could surround an attestation that is missing from the
+    /// ledger. That danger ends when the chain justifies a later source epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
     /// The timestamp in each peer's latest reply, by that peer's clock. The next query to the peer echoes this timestamp.
@@ -135,9 +137,9 @@ impl RollbackCheck {
         }
     }
 
-    /// Restores what an earlier process of this node has seen of its peers.
+    /// Restores the record of the peers' signatures that this node saved before it restarted.
     ///
-    /// After a downtime of at most `max_downtime_ns`, the record counts as unbroken, because peers resend the missed signatures.
+    /// If the node was down for at most `max_downtime_ns`, its peers resend the missed signatures. The record then counts as having no gap.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -157,15 +159,15 @@ impl RollbackCheck {
         raise(self.seen.entry(peer).or_default(), key, highest);
     }
 
-    /// Notes a peer's query, which shows that the link is alive and which process of the peer is running.
+    /// Records a peer's query. The query shows that the link to the peer is alive, and identifies the peer's running process.
     pub(crate) fn hear(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
         self.links.hear(peer, now);
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores when the peer began to record signatures (`peer_recording_since`), and when its unbroken link to this node began
-    /// (`linked_since`). The peer has seen everything that we signed after both.
+    /// Stores two times. `peer_recording_since` is when the peer began to record signatures. `linked_since` is when its unbroken link to
+    /// this node began. The peer has seen everything that we signed after the later of these times.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -210,14 +212,15 @@ impl RollbackCheck {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
 
-    /// Rebuilds the maps of watermarks to save memory. Collecting a map packs its B-tree nodes, which roughly halves its size.
+    /// Rebuilds the maps of watermarks to save memory. `collect` packs the B-tree nodes tightly, so each map shrinks to about half its
+    /// size.
     pub(crate) fn compact(&mut self) {
         for marks in self.seen.values_mut().chain([&mut self.sent]) {
             *marks = std::mem::take(marks).into_iter().collect();
         }
     }
 
-    /// Returns what this node has seen of its peers, to be saved for the node's next process.
+    /// Returns this node's record of its peers' signatures. The record is saved, so that it survives a restart.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
         let linked = self.links.unbroken(now);
         PeerMemory { seen: self.seen.clone(), since: self.recording_since, linked, until: now }
@@ -227,7 +230,7 @@ impl RollbackCheck {
         &self.seen
     }
 
-    /// Returns how many watermarks this node holds for all its peers.
+    /// Returns the total number of peer watermarks that this node holds.
     pub(crate) fn watermark_count(&self) -> usize {
         self.seen.values().map(Watermarks::len).sum()
     }
@@ -236,7 +239,7 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // Since when we have heard from the peer without interruption, or `now` if it is silent.
+        // We have heard from the peer without interruption since this time. If the peer is silent, use `now`.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
@@ -261,15 +264,15 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp of the peer's reply. Our next query echoes it, to prove that this process was already running when the peer
-    /// replied.
+    /// Stores the timestamp of the peer's reply. Our next query sends that timestamp back. This proves that this process was already
+    /// running when the peer replied.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }
 
     /// Returns true if it is time to query the peers, and then schedules the next query.
     ///
-    /// Queries go out twice a slot. While the rollback check blocks all attestations and blocks, they go out twelve times a slot.
+    /// Queries go out twice a slot. They go out twelve times a slot while the rollback check forbids all attestations and blocks.
     pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -288,7 +291,7 @@ impl RollbackCheck {
         has_changed
     }
 
-    /// Checks whether these attestations or blocks may be signed. There are two reasons to refuse:
+    /// Checks whether the attestations or blocks in `items` may be signed. There are two reasons to refuse:
     ///
     /// - [`Reason::RunTwice`]: an older process of this node is running.
     /// - [`Reason::LedgerUnwitnessed`]: an item could conflict with a signature that the ledger has lost.
@@ -298,8 +301,8 @@ impl RollbackCheck {
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
-        // Note whether the refused attestation needs a later justified source. With its present source, it could surround an attestation
-        // that the ledger has lost.
+        // An attestation with an old source epoch could surround an attestation that the ledger has lost. If that is the only reason for
+        // the refusal, note that the node is waiting for the chain to justify a later epoch.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }
@@ -319,7 +322,8 @@ impl RollbackCheck {
             Clearance::Nothing => true,
             Clearance::Above(lost_signatures, _) => {
                 let could_be_double_vote = epoch <= lost_signatures.last_target();
-                // Until the justified epoch reaches a lost attestation's source, a new attestation could surround the lost one.
+                // A new attestation could surround a lost one. That risk ends when the justified epoch reaches the source epoch of the lost
+                // attestation.
                 let could_be_surround_vote = self.awaits_justification;
                 could_be_double_vote || could_be_surround_vote
             }

@@ -56,7 +56,7 @@ use self::recovery::RecoveryProtocol;
 use self::report::Report;
 use self::signatures::Combining;
 
-/// How often the node checks for files that the operator's commands have written, and for actions that are due.
+/// How often the node checks for due actions, and for files written by the operator's commands.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The pause before the node retries after a local failure, such as a disk error.
@@ -88,7 +88,8 @@ pub(crate) fn tasks(
         (
             // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
             //
-            // If `recovery::run` returns (network setup failed), stay pending: the node stops when any task ends.
+            // `recovery::run` returns if its network setup fails. The node stops when any task ends, so this task then stays pending
+            // forever.
             PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
@@ -140,7 +141,7 @@ async fn run(
     }
 }
 
-/// The board of suggestions, with the ceremony and the jobs that carry them out.
+/// The board of suggested changes. Also holds the ceremony and the jobs that carry out those changes.
 struct Changes<'a> {
     stored: StoredBoard,
     ceremony: Ceremony,
@@ -151,17 +152,17 @@ struct Changes<'a> {
 }
 
 impl Changes<'_> {
-    /// Starts the actions that are due. Holds the board's file lock meanwhile, so that an operator's decline either takes effect first or
-    /// is refused as too late.
+    /// Starts the actions that are due. Holds the board's file lock meanwhile. So an operator can decline a change before its action
+    /// starts, but is refused afterwards.
     fn start_due_actions(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
-        // Skip the file lock if there have been no suggestions, because taking it would create their directory.
+        // Taking the file lock would create the directory of suggestions. So skip the lock if there have been no suggestions.
         let has_work = self.stored.directory().exists() || self.ceremony.suggestion().is_some();
         if !has_work {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // `sweep` deletes old suggestions, so first record who has received signed exits through them.
+        // Old suggestions show who has received signed exits. Record these recipients before `sweep` deletes the suggestions.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -177,7 +178,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Deletes the operator's consent to each suggestion that is over, together with the partial signatures that were kept for it.
+    /// Deletes the operator's consent to each closed suggestion. The partial signatures that were stored with the consent are deleted too.
     fn delete_consents_of_closed_suggestions(&mut self, now: u64) {
         let mut closed = Vec::new();
         for entry in self.stored.board.entries() {
@@ -192,8 +193,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators hold signed exits. Exit signatures never expire, but the board of suggestions is deleted at each lock
-    /// switch. So the record has its own file.
+    /// Records which operators hold signed exits. Signed exits stay valid forever, but the board of suggestions is deleted whenever the
+    /// node switches to a new cluster lock. So this information is kept in a separate file.
     fn record_exits(&mut self) {
         let board = &self.stored.board;
         for entry in board.entries() {
@@ -224,8 +225,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Publishes this operator's partial signatures for the suggested change `id`. `phalanx approve` made them, and the node has held them
-    /// back until now. If they are unusable, announces that the change has failed on this node.
+    /// Publishes this operator's partial signatures for the suggested change `id`. `phalanx approve` created these signatures, and the node
+    /// has held them back until now. If the signatures are unusable, the node announces that it has failed to carry out the change.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
         let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
@@ -271,7 +272,7 @@ impl Changes<'_> {
         }
     }
 
-    /// Once this node has the new lock, reports that on the board. Does nothing if already reported.
+    /// Reports on the board that this node has the new lock. Does nothing if the lock is not there yet, or if the report already exists.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let board = &self.stored.board;
         let Some(entry) = board.entry(id) else { return Ok(()) };
@@ -291,7 +292,7 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // Leaving operators report too, because the remaining ones may be too few to prove the change.
+        // The remaining operators may be too few to prove the change. So an operator that leaves also signs a report of the change.
         //
         // Skip the report if the last epoch is unknown. Without that epoch, the report would wrongly say that the key shares are unchanged.
         if last_epoch.is_some() {
@@ -314,7 +315,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Describes what the node waits for during or after a ceremony, for the status.
+    /// Returns a status text that says what the node is waiting for, during or after a ceremony.
     fn progress(&self) -> Option<String> {
         self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }

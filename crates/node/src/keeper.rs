@@ -62,8 +62,8 @@ pub(crate) struct Keeper {
     stop: CancellationToken,
     /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
     ///
-    /// `run` waits for the signal, and then calls its `prepared` callback. The signal is withheld if another process holds the ledger,
-    /// since startup is about to fail.
+    /// `run` waits for the signal, and then calls its `prepared` callback. If another process holds the ledger, startup is about to fail,
+    /// so the signal is not sent.
     pub(crate) prepared: CancellationToken,
     /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
@@ -73,8 +73,8 @@ pub(crate) struct Keeper {
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
-    /// Held while a *parcel*, an encrypted backup of the key shares, is made. Making a parcel requires decrypting all keystores, which
-    /// takes much memory. So only one is made at a time.
+    /// Ensures that only one *parcel* is made at a time. A parcel is an encrypted backup of the key shares. Making one decrypts all
+    /// keystores, which takes much memory.
     sealing: tokio::sync::Mutex<()>,
 }
 
@@ -82,8 +82,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock. Weak, because it can take megabytes. An unconfined node shares this process and holds the strong reference. With a
-    /// confined node, the keeper rereads the file when needed.
+    /// The cluster lock. It can take up megabytes, so the reference is weak. An unconfined node runs in this process and holds the strong
+    /// reference. If the node is confined, the keeper rereads the lock file when needed.
     lock: Weak<Lock>,
 }
 
@@ -186,8 +186,8 @@ impl Keeper {
         }
     }
 
-    /// Signals that the node has read its files and bound its ports. Sends no signal if another process holds the ledger, because this
-    /// start is bound to fail.
+    /// Signals that the node has read its files and bound its ports. If another process holds the ledger, the node cannot start, so no
+    /// signal is sent.
     fn signal_prepared(&self) {
         let has_opened_ledger = self.opened.get().is_some();
         let is_used_by_other =
@@ -268,13 +268,15 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // If a change has replaced this lock, the key shares have a last epoch, which an old copy of the ledger may lack. Write that epoch
-        // from the `ends` file into the ledger before any permit is requested, so that old and new shares never sign in the same epoch.
+        // If a change has replaced this lock, the key shares have a last signing epoch. An old copy of the ledger may lack that epoch, so
+        // copy it from the `ends` file into the ledger. This must happen before any permit is requested, so that old and new shares never
+        // sign in the same epoch.
         let ends = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = ends.last_epoch() {
             custody.expire(last).await;
         }
-        // Also write a marker file per abandoned (*void*) change, for a downgrade. The next start retries on failure.
+        // In case of a downgrade, also write a marker file for each abandoned (*void*) change. If this fails, the node tries again at its
+        // next start.
         let _ = store::ends::note_void_for_older_releases(data, &ends);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
@@ -317,14 +319,15 @@ impl Keeper {
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
-        // An intruder could delete the stored chain file. So once the ledger is open, compare with the ledger's clock too.
+        // An intruder could delete the stored chain file. So if the ledger is open, also check that the node's chain has the same epoch
+        // clock as the ledger.
         if let Some((_custody, ledger_clock)) = self.opened.get()
             && *ledger_clock != EpochClock::of(&chain.spec)
         {
             return Err(refused("the chain has another clock than the ledger"));
         }
         if let Some(trusted_chain) = ChainFile::of(&self.config.data).known(network)? {
-            // Fails if the chain spec that the node reports contradicts the trusted one.
+            // Fails if the node's chain spec contradicts the trusted spec.
             trusted_chain.admit(&chain.spec).map_err(refused)?;
         }
         Ok(chain)
@@ -332,8 +335,8 @@ impl Keeper {
 
     /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON.
     ///
-    /// `recipients` are public recovery keys, one per backup. Each backup holds its secret key, so even an old backup can decrypt the
-    /// current shares.
+    /// `recipients` are public recovery keys, one per backup. Each backup contains the matching secret key. So even an old backup can
+    /// decrypt the current shares.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
@@ -350,17 +353,17 @@ impl Keeper {
         Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
     }
 
-    /// Checks that a parcel, which is an encrypted copy of the key shares, may be encrypted to `recipients`. Each recipient must be the
-    /// recovery key of one of this node's backups. Without this check, an intruder could name its own key, and get the shares.
+    /// Checks the `recipients` of a parcel. A parcel is a copy of the key shares that its recipients can decrypt. Each recipient must be
+    /// the recovery key of one of this node's backups. Without this check, an intruder could name its own key, and get the shares.
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // The keeper cannot know whether a peer holds a parcel. Assume that one does: that allows the most recovery keys, so no valid
-        // request is refused.
+        // The keeper cannot know whether a peer holds a parcel. Assume that a peer does. This gives the longest list of allowed recovery
+        // keys, so no valid request is refused.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
-        // More recipients than allowed keys means duplicates, which would waste the keeper's time.
+        // If there are more recipients than allowed keys, some must be duplicates. Duplicates would waste the keeper's time.
         let has_too_many_keys = recipients.len() > allowed.len();
         if has_foreign_key || has_too_many_keys {
             return Err(refused("a parcel is sealed only for this node's backups"));
@@ -368,10 +371,11 @@ impl Keeper {
         Ok(())
     }
 
-    /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
+    /// Deletes the former key shares, under two conditions. They must have expired more than `KEPT_EPOCHS` ago, and a backup must hold the
+    /// current shares.
     ///
-    /// The node sends this request only after its peers have reported a backup too. This process, the keeper, cannot verify those reports,
-    /// so it checks only the two conditions above.
+    /// The node sends this request only after its peers have reported a backup too. The keeper cannot verify those reports, so this
+    /// function checks only the two conditions above.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -422,7 +426,7 @@ pub(crate) fn read_files(
     if !begins_after_charon(config)? {
         ledger_setup::require(&config.data)?;
     } else if !is_trial {
-        // `require` needs the marker that this call writes, so a trial skips both.
+        // `declare_after_charon` writes a marker, and `require` needs that marker. So a trial run skips both calls.
         ledger_setup::declare_after_charon(&config.data)?;
         ledger_setup::require(&config.data)?;
     }

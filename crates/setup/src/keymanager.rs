@@ -92,8 +92,8 @@ impl KeyManager {
     ) -> Result<usize, Error> {
         let directory = directory.to_owned();
         let passphrase = passphrase.cloned();
-        // Encrypt on a separate thread, so that a running node can go on with its duties. Avoid the runtime's blocking pool: the node shuts
-        // its runtime down to restart with a new cluster lock, and the shutdown waits for that pool.
+        // Encrypt on a separate thread, so that a running node can go on with its duties. Do not use the runtime's blocking pool. To
+        // restart with a new cluster lock, the node shuts its runtime down. That shutdown would wait for the pool.
         let (sender, encrypted) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             let result = encrypt_with_random_passwords(&directory, passphrase.as_ref(), is_wanted);
@@ -158,7 +158,8 @@ impl KeyManager {
     }
 }
 
-/// Re-encrypts a directory's wanted keystores under random passwords. Returns the keystores as JSON, and their passwords.
+/// Loads the keystores that `is_wanted` selects, and re-encrypts each one under a random password. Returns the keystores as JSON, and their
+/// passwords.
 fn encrypt_with_random_passwords(
     directory: &Path,
     passphrase: Option<&Passphrase>,

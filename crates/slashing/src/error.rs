@@ -29,7 +29,7 @@ pub enum Error {
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
-        /// The genesis validators root of the history that belongs to another network.
+        /// The genesis validators root of the other network, which the history belongs to.
         other: Root,
     },
     /// The interchange file is of another network.

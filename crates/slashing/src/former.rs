@@ -8,7 +8,8 @@ use crate::{AttestationEpochs, Signable, Watermark};
 /// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
 /// ledger was lost or restored.
 ///
-/// Let S be the slot after the restart. Earlier blocks have a slot ≤ S. Earlier attestations have a target ≤ epoch(S), and a lower source.
+/// Let S be the slot after the restart. Earlier blocks have a slot ≤ S. Earlier attestations have a target ≤ epoch(S) and a source <
+/// epoch(S).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormerSignatures {
     slot: Slot,
@@ -16,8 +17,8 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns an upper bound on what a node can have signed up to slot `present`. A cluster decides at most one slot ahead, so the bound
-    /// is slot `present + 1` for blocks, and the epoch of `present + 1` for targets.
+    /// Returns an upper bound on what a node can have signed up to slot `present`. A cluster decides at most one slot ahead. So the bound
+    /// for blocks is slot `present + 1`. The bound for attestation targets is that slot's epoch.
     ///
     /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
@@ -41,12 +42,12 @@ impl FormerSignatures {
         Epoch(self.last_target().0.saturating_sub(1))
     }
 
-    /// Whether the message `what` is safe to sign, because it cannot conflict with anything that the earlier processes can have signed.
+    /// Whether the message `what` is safe to sign. It is safe if it cannot conflict with anything that an earlier process may have signed.
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
-                // A higher target rules out a double vote. No old attestation has a source above `first_source`, so a source at or above it
-                // cannot surround one.
+                // A higher target rules out a double vote. Every old attestation has a source of at most `first_source`. So a new
+                // attestation cannot surround an old one if its source is at least `first_source`.
                 target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),
@@ -56,11 +57,11 @@ impl FormerSignatures {
     /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses a target or slot at or below
     /// the floor.
     ///
-    /// The floor rises to [`last_target`](Self::last_target) only after that epoch has ended, and to [`last_slot`](Self::last_slot) only
-    /// after that slot has ended. So the floor never refuses a duty that is still current.
+    /// The floor for targets rises to [`last_target`](Self::last_target) only after that epoch has ended. The floor for slots rises to
+    /// [`last_slot`](Self::last_slot) only after that slot has ended. So the floor never refuses a duty that is still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
-        // Leave the source unrestricted: when justification stalls, valid votes have an old source.
+        // When justification stalls, valid attestations have an old source epoch. So put no limit on the source.
         let vote = AttestationEpochs { source: Epoch(0), target: self.last_target() };
         let mut floor = Watermark { vote: None, block: None };
         if is_epoch_over {

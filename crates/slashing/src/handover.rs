@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Interchange, Refusal, Signable, SignedAttestation, SignedBlock, ValidatorHistory, Watermark};
 
-/// The point at which a ledger's key shares expire, and new shares of the same validator keys take over.
+/// The point at which a ledger's key shares expire. From then on, new key shares sign for the same validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The last epoch of the old shares. They sign no attestation with a later target, and no block in a later epoch.
@@ -30,7 +30,8 @@ impl Handover {
         Slot(self.last_epoch.0.saturating_add(1).saturating_mul(self.slots_per_epoch).saturating_sub(1))
     }
 
-    /// Returns the signing history with which the new shares begin, so that they cannot contradict the old shares.
+    /// Returns the initial signing history for the new key shares. It keeps them from signing anything that conflicts with the old shares'
+    /// signatures.
     ///
     /// The history forbids targets up to `last_epoch`, sources before `last_epoch - 1`, and blocks up to the last slot of `last_epoch`. Its
     /// genesis validators root is zero, which stands for any network.
@@ -49,10 +50,10 @@ impl Handover {
         Interchange::new(Root::ZERO, validators.into_iter().map(signed).collect())
     }
 
-    /// Refuses the message `what` if it is later than the last epoch of the old key shares.
+    /// Refuses a message whose epoch is after the last epoch of the old key shares.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
-        // The new shares sign every later epoch, and have their own ledgers. If the old shares signed there too, no ledger would notice a
-        // slashable conflict between the two signatures.
+        // The new shares sign in all epochs after the handover, and have their own ledgers. If the old shares also signed in such an epoch,
+        // no ledger would notice a slashable conflict between the two signatures.
         let epoch = Watermark::of(what).epoch(self.slots_per_epoch);
         if epoch > self.last_epoch {
             return Err(Refusal::SharesExpired { last_epoch: self.last_epoch });

@@ -1,8 +1,8 @@
 //! One validator's records and the rules over them (EIP-3076, "conditions").
 //!
-//! The newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] proposals are kept in full. Pruning a record raises the floor, below
-//! which everything is refused. An attestation above the floor has a higher target and no lower source than any pruned attestation. So it
-//! cannot be a double vote or a surround vote with a pruned attestation, and pruning is safe.
+//! The newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] proposals are kept in full. Pruning a record raises the *floor*.
+//! Every message below the floor is refused. Compared with any pruned attestation, an attestation above the floor has a higher target, and
+//! an equal or higher source. So the two cannot form a double vote or a surround vote, and pruning is safe.
 
 use eth::{Epoch, Root, Slot};
 
@@ -14,7 +14,7 @@ pub const RETAINED_VOTES: usize = 32;
 /// How many of a validator's newest block proposals are kept in full.
 pub const RETAINED_BLOCKS: usize = 32;
 
-/// Epochs and slots from this number on are refused. No chain gets that far, and the store keeps numbers in 63 bits.
+/// Epochs and slots at or above this number are refused. No chain gets that far, and the store keeps numbers in 63 bits.
 const UNREACHABLE: u64 = 1 << 63;
 
 /// Whether a permitted message is already recorded in the ledger.
@@ -106,9 +106,10 @@ impl History {
         }
     }
 
-    /// Adds a record, whether or not the rules would permit it, and prunes the oldest.
+    /// Adds a record, even if the slashing rules would refuse it. Then prunes the oldest records.
     ///
-    /// The first attestation or block also sets the floor for its kind, because EIP-3076 refuses anything below the lowest known record.
+    /// EIP-3076 refuses anything below the lowest known record. So the first attestation also sets the floor for attestations, and the
+    /// first block sets the floor for blocks.
     pub(crate) fn record(&mut self, record: Record) {
         let mark = Watermark::of(record.what);
         let Record { what, signing_root } = record;
@@ -143,8 +144,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // Records with the same epochs but different roots block each other from being signed again. Remove them together, or the last
-            // one would be unblocked.
+            // If attestations have the same epochs but different signing roots, none of them may be signed again. Remove all their records
+            // together. If only one record remained, its attestation could be signed again.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -154,8 +155,8 @@ impl History {
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
-            // Prune all records of this slot together. If they have different signing roots and only one stayed, its block would be
-            // accepted as a harmless repeat.
+            // Prune all records of this slot together. They may have different signing roots. If only one record stayed, the ledger would
+            // mistake its block for a harmless repeat.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }
@@ -204,8 +205,8 @@ impl History {
         self.conflict_with(record, |_| true)
     }
 
-    /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. A record without a signing
-    /// root may be the same message as another record with equal epochs or slot.
+    /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. If two records have the same
+    /// epochs or slot, only their signing roots can tell them apart. So if either root is missing, they may be the same message.
     pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Refusal> {
         let is_different_message = |held: &Record| {
             let roots_differ = match (held.signing_root, record.signing_root) {

@@ -114,7 +114,7 @@ impl Interchange {
         self.data.iter().map(|validator| validator.pubkey).collect()
     }
 
-    /// Returns the highest target epoch among the attestations of the keys that `is_chosen` selects.
+    /// Returns the highest target epoch of any attestation. Considers only the keys for which `is_chosen` returns true.
     pub fn last_target(&self, is_chosen: impl Fn(&PublicKeyBytes) -> bool) -> Option<Epoch> {
         let validators = self.data.iter().filter(|validator| is_chosen(&validator.pubkey));
         validators.flat_map(|validator| &validator.signed_attestations).map(|each| each.target_epoch).max()

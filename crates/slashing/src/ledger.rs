@@ -1,4 +1,4 @@
-//! The ledger checks a request, records it durably, then permits it.
+//! The slashing protection ledger. It checks each signing request, stores a durable record, and only then permits the signature.
 
 mod export;
 mod handover;
@@ -31,8 +31,8 @@ pub use import::{Conflict, Imported, Strategy};
 ///
 /// # What the ledger promises
 ///
-/// An item is granted only when its record is durable, and never if it is slashable together with an earlier record. The ledger cannot
-/// notice by itself that its store was replaced by an older copy.
+/// The ledger permits an attestation or block only after its record is durable. It never permits one that would form a slashable pair with
+/// an earlier record. The ledger cannot notice by itself that its store was replaced by an older copy.
 ///
 /// # Reopening
 ///
@@ -59,8 +59,8 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// For each validator, the highest epochs and slot that other processes have signed. Copied from the ledger at startup, and raised only by
-/// imports and peers' reports. Any higher record was permitted by this process.
+/// For each validator, the highest epochs and slot that other processes have signed. The values are copied from the ledger at startup.
+/// After that, only imports and reports from peers raise them. So any higher record in the ledger comes from this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -110,9 +110,9 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// Makes this ledger continue a closed ledger of the same process, after the store was reopened.
+    /// Makes this ledger the successor of a closed ledger in the same process. Call this after reopening the store.
     ///
-    /// Carries `inherited` (what other processes signed) over from the closed ledger. Otherwise the reopened ledger would attribute this
+    /// `inherited` comes from the closed ledger, and says what other processes signed. Without it, the reopened ledger would attribute this
     /// process's own records to other processes.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
@@ -147,8 +147,8 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. The set comes from the beacon node. Each call replaces it and
-    /// it is never written to disk, so a wrong report lasts only until the next one.
+    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. The set comes from the beacon node. Each call replaces the
+    /// whole set, and the set is never written to disk. So a wrong report lasts only until the next report.
     ///
     /// [`check`](Ledger::check) does not refuse these validators. A node votes only for consensus values that pass `check`, and one value
     /// serves all validators of a duty. Refusing a slashed validator there would make the others miss the duty too.
@@ -156,18 +156,18 @@ impl<S: Store> Ledger<S> {
         self.slashed = validators;
     }
 
-    /// Checks every item, records the permitted ones in one durable commit, then grants them.
+    /// Checks every item, and records the permitted items in one durable commit. Grants them only after that commit.
     ///
     /// Each item is also checked against the earlier items of the request. An item whose signing root is already recorded is granted again,
     /// and needs no write.
     ///
     /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: nothing is granted. An item that is refused is no error;
-    /// the permit lists it.
+    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: nothing is granted. A refused item is not an error, but is listed in the
+    /// permit.
     pub fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         self.require_open()?;
-        // The loop updates the histories in memory before the disk has the records. A panic would leave the two out of step, so the
-        // ledger counts as closed until the loop has ended.
+        // The loop updates the histories in memory before the disk has the records. After a panic, memory and disk would disagree. So mark
+        // the ledger as closed until the loop has ended.
         self.is_closed = true;
         let duty = request.duty;
         let mut granted = vec![];
@@ -204,8 +204,8 @@ impl<S: Store> Ledger<S> {
         self.permit(request)
     }
 
-    /// Returns for each item, in order, whether [`permit`](Ledger::permit) would grant that item alone. Ignores whether validators are
-    /// slashed.
+    /// Checks each item on its own, to see whether [`permit`](Ledger::permit) would grant it. Returns the results in the order of the
+    /// items. Ignores whether validators are slashed.
     ///
     /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.
     pub fn check(&self, request: &Request) -> Vec<Result<(), Refusal>> {
@@ -237,16 +237,16 @@ impl<S: Store> Ledger<S> {
         self.genesis_validators_root
     }
 
-    /// Whether a failed write closed the ledger: it permits nothing until it is opened again.
+    /// Whether the ledger was closed after a failed write. A closed ledger permits nothing until it is reopened.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    /// Raises the validators' floors to these watermarks, to cover signatures that the ledger may lack, for example after a lost disk. Each
-    /// new floor also covers the validator's own records. A floor is never lowered.
+    /// Raises each validator's floor to the given watermark, or to the validator's highest record if that is higher. This protects against
+    /// signatures that are missing from the ledger, for example after a lost disk. A floor is never lowered.
     ///
     /// # Errors
-    /// The caller names a validator that is not known here; or the store fails, or has failed before.
+    /// A validator is unknown, or the store fails now or has failed before.
     pub fn raise(&mut self, to: &[(GroupKey, Watermark)]) -> Result<(), Error> {
         let mut raised = Vec::new();
         for (key, watermark) in to {
@@ -261,8 +261,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Raises a validator's floor to its `seen` watermark if that is above its records. Returns the raised validators. All floors are
-    /// written in one commit. Unknown validators are ignored.
+    /// Compares each validator's watermark in `seen` with the ledger's records. If the watermark is higher, raises the validator's floor to
+    /// that watermark. Returns the validators whose floor was raised. All floors are written in one commit. Unknown validators are ignored.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -319,14 +319,15 @@ impl<S: Store> Ledger<S> {
 
     /// Returns the validators for which peers have seen a signature that the ledger lacks.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores this process's own records, which could be higher and hide the gap.
+    /// Unlike [`behind`](Ledger::behind), this method ignores the records of the current process. Those records could be higher than the
+    /// missing signature, and would then hide it.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// Compares `seen`, the watermarks of this node's other processes, with the [`Inherited`] watermarks. Ignores this process's own
-    /// records, which could be higher and hide a gap.
+    /// Compares `seen` with the [`Inherited`] watermarks. `seen` has the watermarks of this node's other processes. The records of the
+    /// current process are ignored, because they could be higher and hide a missing signature.
     ///
     /// Returns one comparison per known validator in `seen`; [`Behind::is_ledger_behind`] says whether the ledger lags.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
@@ -371,13 +372,13 @@ impl<S: Store> Ledger<S> {
         self.store
     }
 
-    /// Checks one item against its duty, two time limits, and the validator's history. The limits are the key shares' last epoch
-    /// (`handover`), and the current slot (`present`).
+    /// Checks one item against its duty, two time limits, and the validator's history. One limit is the last epoch in which the key shares
+    /// may sign (`handover`). The other is the current slot (`present`).
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // Check the time limits before the history. The history permits every recorded message again, and an imported record can lie beyond
-        // the limits.
+        // Check the time limits before the history. The history alone would allow any recorded message to be signed again, even an imported
+        // message beyond those limits.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -396,7 +397,7 @@ impl<S: Store> Ledger<S> {
         record
     }
 
-    /// Commits a batch. The ledger is closed meanwhile, and stays closed if the store fails or panics.
+    /// Commits a batch. Marks the ledger as closed during the commit, so that it stays closed if the store fails or panics.
     fn write(&mut self, batch: &Batch) -> Result<(), Refusal> {
         self.require_open()?;
         if batch.is_empty() {
@@ -414,7 +415,7 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// True if both hold: this process permitted `message`, and another process might have signed the same target or slot.
+/// Whether this process permitted `message` although another process might have signed the same target epoch or slot.
 ///
 /// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the other process's watermark, as the peers
 /// report it.
@@ -425,7 +426,8 @@ fn may_conflict_with_other_process(
 ) -> bool {
     // Only this process can have recorded a message above the inherited watermark.
     let was_permitted_here = inherited.is_below(message);
-    // The other process may have signed any target or slot up to `seen_by_peers`. So only a higher message is safe.
+    // The other process may have signed any target or slot up to `seen_by_peers`. So a message is safe only if its target or slot is
+    // higher.
     let is_safe = seen_by_peers.is_below(message);
     was_permitted_here && !is_safe
 }
@@ -435,7 +437,7 @@ fn skips_an_epoch(watermark: Watermark) -> bool {
     watermark.vote.is_some_and(|vote| vote.source.0.saturating_add(1) < vote.target.0)
 }
 
-/// Refuses a message of another kind than the duty, and a block for another slot than the duty's.
+/// Checks that the message is of the kind that the duty calls for. A block must also be for the duty's slot.
 fn check_matches_duty(duty: DutyId, what: Signable) -> Result<(), Refusal> {
     let slot_matches = match what {
         Signable::Attestation { .. } => true,

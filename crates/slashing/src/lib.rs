@@ -12,8 +12,8 @@
 //!   until it is reopened from disk                node releases decided data
 //! ```
 //!
-//! This crate never permits two signatures of one validator that are slashable together, whatever consensus, a leader, the beacon node or
-//! the clock do.
+//! This crate never lets a validator sign two messages that are slashable together. That holds even if consensus, a leader, the beacon node
+//! or the clock misbehaves.
 //!
 //! **Never here:** I/O, keys, threads or the fork choice. The caller supplies the [`Store`] and the current slot. The crate offers
 //! no way to make a [`Permit`] without a record in the store.

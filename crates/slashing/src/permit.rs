@@ -39,7 +39,7 @@ impl Permit {
         &self.granted
     }
 
-    /// Returns the validators that may not sign and the reasons, in the order of the request.
+    /// Returns each refused validator with the reason for the refusal, in the order of the request.
     pub fn refused(&self) -> &[(GroupKey, Refusal)] {
         &self.refused
     }

@@ -18,8 +18,8 @@ pub struct Present {
 }
 
 impl Present {
-    /// Refuses a block that is later than the next slot, and an attestation whose target is later than the next slot's epoch. The next slot
-    /// is allowed because the peers' clocks may be slightly ahead.
+    /// Refuses a block if its slot is after the next slot. Refuses an attestation if its target is after the epoch of the next slot. The
+    /// peers' clocks may be slightly ahead, so the next slot itself is allowed.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
         let next_slot = Slot(self.slot.0.saturating_add(1));
         // The refusal names a slot. For an attestation, that is the first slot of the target epoch.

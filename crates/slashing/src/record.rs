@@ -11,7 +11,8 @@ use crate::Signable;
 pub struct Record {
     /// The attestation's epochs or the block's slot.
     pub what: Signable,
-    /// The signing root, if it is known. Without a root, the ledger cannot recognize a repeat of this message, so it refuses one.
+    /// The signing root, if it is known. Without a root, the ledger cannot recognize this message again, and so refuses to permit it a
+    /// second time.
     pub signing_root: Option<Root>,
 }
 
@@ -33,7 +34,7 @@ pub struct Watermark {
     pub block: Option<Slot>,
 }
 
-/// The limit below which a validator signs nothing new. Pruning, imports and peers' reports raise the floor.
+/// The limit below which a validator signs nothing new. This floor is raised by pruning, by imports and by reports from peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Floor {
     /// A new attestation needs a source of at least `vote.source`, and a target above `vote.target`. `None` means no limit.
@@ -56,7 +57,7 @@ impl From<Floor> for Watermark {
     }
 }
 
-/// A validator whose signatures, as seen elsewhere, are or might be missing from this ledger.
+/// A validator for which signatures were seen elsewhere. This ledger lacks those signatures, or might lack them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator.
@@ -86,7 +87,7 @@ impl Watermark {
         other.raised_to(self) != other
     }
 
-    /// Whether this watermark is below `what`, comparing an attestation by its target and a block by its slot.
+    /// Whether this watermark is below the message `what`. Compares target epochs for an attestation, and slots for a block.
     pub fn is_below(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { target, .. } => self.vote.is_none_or(|vote| target > vote.target),
@@ -94,8 +95,8 @@ impl Watermark {
         }
     }
 
-    /// Whether `what` could conflict with an already signed message: its target or slot is at or below the watermark's, or its source is
-    /// below the watermark's.
+    /// Whether `what` could conflict with an already signed message. A block could conflict if its slot is at or below this watermark. An
+    /// attestation could conflict if its target is at or below this watermark's target, or its source is below this watermark's source.
     pub fn conflicts_with(&self, what: Signable) -> bool {
         let is_source_earlier = match what {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 
 /// Why the ledger does not permit an item, or a whole request.
 ///
-/// The first variants refuse one item and appear in [`Permit::refused`](crate::Permit::refused);
-/// [`StoreFailed`](Refusal::StoreFailed) and [`LedgerClosed`](Refusal::LedgerClosed) refuse the whole request.
+/// [`StoreFailed`](Refusal::StoreFailed) and [`LedgerClosed`](Refusal::LedgerClosed) refuse the whole request. The other variants refuse
+/// one item, and appear in [`Permit::refused`](crate::Permit::refused).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Refusal {
     /// The validator was never registered with this ledger.
     #[error("the validator is not in this node's ledger: check that the ledger belongs to this cluster lock")]
     UnknownValidator,
-    /// The item's kind or slot differs from the duty of its request. This is a bug in the caller.
+    /// An item in a request does not match the request's duty: the kind or the slot differs. This is a bug in the caller.
     #[error("the item does not belong to the duty it was requested for")]
     DutyMismatch,
     /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator for good.
@@ -151,8 +151,8 @@ impl Refusal {
 
     /// Returns the code of the reason, for metrics and logs.
     ///
-    /// Released codes never change, so some use older words than the variants. `watermark` stands for the floor, `turn_over` for expired
-    /// key shares, and `keys_watched` for the doppelganger check.
+    /// A code never changes after its release, so some codes differ from the names of their variants. `watermark` stands for the floor,
+    /// `turn_over` for expired key shares, and `keys_watched` for the doppelganger check.
     pub fn code(&self) -> &'static str {
         match self {
             Refusal::UnknownValidator => "unknown_validator",

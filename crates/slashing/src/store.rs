@@ -19,19 +19,19 @@ pub trait Store {
     /// The stored data cannot be read, or is damaged.
     fn load(&mut self) -> Result<Contents, StoreError>;
 
-    /// Makes the whole batch durable with one write and one sync. After `Ok` it survives a power loss.
+    /// Makes the whole batch durable with one write and one sync. Once this method returns `Ok`, the batch survives a power loss.
     ///
     /// # Errors
     /// The disk fails. The batch has then reached the disk either completely or not at all. The ledger grants nothing, and does not use
     /// this store again.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError>;
 
-    /// Stores each validator's floor, below which the ledger signs nothing, and deletes the records that the floor makes unnecessary.
+    /// Stores each validator's floor, and deletes the records that are no longer needed. The ledger signs nothing below the floor.
     ///
     /// A block is deleted if its slot is below the floor's slot. An attestation is deleted if its target is below the floor's target and
     /// its source is at most the floor's source.
     ///
-    /// The caller makes this call only while no duty waits for the ledger. So the store may also do slow maintenance.
+    /// This method is called only while no duty is waiting for the ledger. So the store may also do slow maintenance.
     ///
     /// # Errors
     /// The disk fails. The ledger is then closed as after a failed [`commit`](Store::commit).
@@ -51,7 +51,7 @@ pub struct Contents {
     pub handover: Option<Handover>,
 }
 
-/// The changes of one commit. A floor in the batch replaces the validator's stored floor, and is never lower.
+/// The changes of one commit. A floor in the batch replaces the validator's stored floor. The new floor is never lower than the stored one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// The validators to add. They start with an empty history.

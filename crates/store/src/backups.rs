@@ -16,8 +16,8 @@ const RESTORED_TEXT: &str =
 
 /// Notes that a backup was made while the node had the lock `lock_hash`.
 ///
-/// `with_shares` lists the locks whose key shares are completely in the backup. During a change, that can be both the present and the next
-/// lock.
+/// `with_shares` lists each lock for which the backup has all key shares. During a change, the list can include both the current lock and
+/// the next one.
 ///
 /// # Errors
 /// A note cannot be written.
@@ -31,13 +31,13 @@ pub fn note_backup(data: &DataDirectory, lock_hash: Root, with_shares: &[Root]) 
     write(names::LAST_BACKUP, &[lock_hash])
 }
 
-/// Whether the latest backup is known to have all of the node's key shares of this lock.
+/// Whether the latest backup is known to contain all of this node's key shares for the given cluster lock.
 pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
     file_lists_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
 }
 
-/// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the lock that
-/// waits for the switch.
+/// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the cluster
+/// lock to which the node will switch.
 pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<&'static str> {
     let are_newest_shares_backed_up = has_shares(data, next.unwrap_or(lock_hash));
     if are_newest_shares_backed_up {
@@ -48,7 +48,7 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // With a remote signer, backups hold no shares. So it is enough that the last backup has the present lock.
+    // With a remote signer, backups hold no shares. The last backup then only needs to contain the present cluster lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -58,21 +58,22 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
     }
 }
 
-/// Whether the node was restored from a backup whose lock is not the current lock, `lock_hash`.
+/// Whether the node was restored from a backup and has since switched to another cluster lock. `lock_hash` is the hash of the current lock.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
-    // A restore writes the hash of the backup's lock into `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched locks
-    // since.
+    // When a backup is restored, the hash of its lock is written to `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched
+    // to another lock after the restore.
     let Some(is_same_lock) = file_lists_lock(data, names::LAST_BACKUP, lock_hash) else { return false };
     data.node_state().is_restored() && !is_same_lock
 }
 
-/// Whether the file with this name lists the lock's hash. Returns `None` if the file cannot be read.
+/// Whether the file `file_name` contains `lock_hash`. Returns `None` if the file cannot be read.
 fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Option<bool> {
     let content = cluster_files::read("note", &data.path(file_name), "", 1_024).ok()?;
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. Also writes the doppelganger marker, so that an older release, which ignores the restore marker, still waits.
+/// Marks a node as restored. An older release ignores the restore marker. To make such a release wait too, this function also writes the
+/// doppelganger marker.
 ///
 /// # Errors
 /// The markers cannot be written.
@@ -98,7 +99,7 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// Returns when the operator confirmed that this lock's restored key shares have not expired, in Unix seconds.
+/// The operator can confirm that this lock's restored key shares have not expired. Returns the time of that confirmation, in Unix seconds.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
     let text = String::from_utf8(note).ok()?;

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The maximum size of a file of the brake, which is enough for more than a million validators.
+/// The size limit for each of the brake's files. It is enough for more than a million validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The files are readable by all, because the operator's command may run as another user than the node.
+/// The operator's command and the node may run as different users. So the files are world-readable.
 const MODE: u32 = 0o644;
 
 #[derive(Serialize, Deserialize)]
@@ -24,7 +24,8 @@ struct Content {
     validators: BTreeSet<ValidatorIndex>,
 }
 
-/// Reads the slashed and the acknowledged validators from the node's data directory. A missing file counts as an empty list.
+/// Reads two lists from the node's data directory: the slashed validators, and those whose slashing the operator has acknowledged. A
+/// missing file counts as an empty list.
 ///
 /// # Errors
 /// A file exists but cannot be read. The caller must not treat this as a released brake.
@@ -55,7 +56,8 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }
 
-/// Returns copies of the brake's non-empty files, for the new data directory of a changed cluster.
+/// Returns copies of the files that store the brake's state. Empty files are left out. After a cluster change, the copies go into the new
+/// data directory.
 ///
 /// # Errors
 /// As [`read`].
@@ -70,7 +72,7 @@ pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
     Ok(files)
 }
 
-/// Stores the slashed validators. Their slashing has engaged the *brake*, which halts signing.
+/// Records which slashed validators have triggered the *brake*. The brake halts signing after a slashing.
 ///
 /// # Errors
 /// The file cannot be written.

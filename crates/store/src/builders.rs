@@ -8,7 +8,7 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The maximum size of the file of builders. The longest valid list takes 10 KB.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the cluster's list of builders. A missing or damaged file gives an empty list, because the peers report the list again.
+/// Reads the cluster's list of builders. Returns an empty list if the file is missing or damaged. The peers will then send the list again.
 pub fn read(data: &DataDirectory) -> BuilderList {
     let Ok(json) = cluster_files::read("builders", &data.path(names::BUILDERS), "", MAX_BYTES) else {
         return BuilderList::default();
@@ -36,8 +36,8 @@ fn wrong_data_length() -> String {
 
 /// Parses a builder's URL. The resulting builder has no public keys, and `trusted_gwei` is 0.
 ///
-/// A proposer signs some data to authenticate its requests to a builder. The URL's fragment gives that data, as text or as hex after `0x`.
-/// Without a fragment, the data is the host name.
+/// A proposer authenticates its requests to a builder by signing some data. The URL's fragment holds that data, either as text or as hex
+/// with a `0x` prefix. Without a fragment, the data is the host name.
 ///
 /// # Errors
 /// The URL has no host, or its fragment is invalid. The message does not quote the URL, which may contain a password.

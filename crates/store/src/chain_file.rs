@@ -1,4 +1,5 @@
-//! What a node knows of its chain before it asks a beacon node: the built-in table, and a file next to the slashing ledger.
+//! Provides the chain's constants before any beacon node is asked. They come from a built-in table, or from a file next to the slashing
+//! ledger.
 //!
 //! The chain's constants are not stored in the ledger. So commands can read them while the node has the ledger locked, and earlier releases
 //! can still open the ledger.
@@ -23,7 +24,7 @@ pub struct ChainFile {
     path: PathBuf,
 }
 
-/// The JSON of the chain's file. `genesis` and `spec` have the form of the Beacon API's responses.
+/// The JSON content of the chain file. `genesis` and `spec` use the same format as the Beacon API.
 #[derive(Serialize, Deserialize)]
 struct Content {
     genesis: Genesis,
@@ -52,11 +53,11 @@ impl ChainFile {
     /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
     /// and from this file. Returns `None` if neither has the chain.
     ///
-    /// A file with another genesis validators root describes a test chain and is used as it is; only an operator writes one. Any other file
-    /// can only add later forks to the table, and is ignored if it contradicts the table.
+    /// If the file and the table have different genesis validators roots, the file describes a test chain and is used unchanged. Only an
+    /// operator writes such a file. If the roots match, the file can only add later forks, and is ignored if it contradicts the table.
     ///
     /// # Errors
-    /// The chain is not built in, and the file is damaged or of another network.
+    /// The chain is not built in, and the file is damaged or belongs to another network.
     pub fn known(&self, network: Version) -> Result<Option<KnownChain>, Error> {
         let read_result = self.read(network);
         let Some(built_in_chain) = built_in(network) else { return read_result };
@@ -77,7 +78,7 @@ impl ChainFile {
             self.warn_that_ignored(&contradiction.to_string());
             return Ok(Some(built_in_chain));
         }
-        // The stored and built-in fork schedules agree, so use the later of the epochs up to which they are final.
+        // Each fork schedule is final up to its `settled` epoch. The stored and built-in schedules agree, so use the later epoch.
         let settled = stored.settled.max(built_in_chain.settled);
         Ok(Some(KnownChain { settled, ..stored }))
     }
@@ -114,11 +115,11 @@ impl ChainFile {
     /// is signed.
     ///
     /// # Errors
-    /// Returns an error only if the write fails and the constants are neither built in nor already stored.
+    /// The file cannot be written. This failure is not an error if the constants are built in or already stored.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };
-        // A failed write is harmless if the next start finds the constants anyway.
+        // A failed write is harmless if the constants are built in or already stored. The node then still has them at its next start.
         let are_constants_available = is_built_in || self.path.exists();
         if !are_constants_available {
             return Err(error);
@@ -148,10 +149,10 @@ pub fn to_json(chain: &KnownChain) -> String {
     serde_json::to_string_pretty(&content).expect("text and numbers always make JSON")
 }
 
-/// Parses the JSON that [`to_json`] has made, and checks that it is for the chain with this genesis fork version.
+/// Parses the output of [`to_json`]. Checks that the chain's genesis fork version is `network`.
 ///
 /// # Errors
-/// The content is too long, damaged or of another network.
+/// The content is too long, is damaged, or belongs to another network.
 pub fn parse(json: &[u8], network: Version) -> Result<KnownChain, String> {
     if json.len() as u64 > MAX_BYTES {
         return Err(format!("it has {} bytes, and the limit is {MAX_BYTES}", json.len()));

@@ -17,8 +17,8 @@ use eth::{Root, SignatureBytes};
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
 
-/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. It also holds the
-/// operator's partial signatures, if the change needs any, until enough operators have approved.
+/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. Some changes need the
+/// operator's partial signatures. The file holds them until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
 /// The name suffix of a marker file. The marker shows that this node has carried out a suggestion.
@@ -29,7 +29,7 @@ pub struct StoredBoard {
     /// The board. Every statement that its methods return must be passed to [`StoredBoard::store`].
     pub board: Board,
     directory: PathBuf,
-    /// The names of the files that are not read again. The board has either accepted their content, or will never accept it.
+    /// The names of the files whose content the board has accepted, or has rejected for good. These files are not read again.
     handled_files: BTreeSet<String>,
 }
 
@@ -49,7 +49,7 @@ impl StoredBoard {
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
-        // Before it loads any statement, the board must know the abandoned changes and the ceremony that has begun.
+        // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before any statement is loaded.
         board.set_void(&lock_history);
         board.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored = StoredBoard { board, directory, handled_files: BTreeSet::new() };
@@ -105,12 +105,12 @@ impl StoredBoard {
         read_result
     }
 
-    /// Loads the marker files among `file_names` into the board. A marker says that the operator has approved a suggestion, or that the
-    /// node has carried one out.
+    /// Loads the marker files in `file_names` into the board. A marker records that a suggestion was approved by the operator or carried
+    /// out by the node.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // This marker's suggestion is not on the board. Leave the marker unhandled, so that it is loaded once a peer sends the
+            // The marker refers to a suggestion that is not on the board. Skip the marker for now. It is loaded once a peer sends the
             // suggestion.
             if self.board.entry(id).is_none() {
                 continue;
@@ -131,8 +131,8 @@ impl StoredBoard {
             matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
         match self.board.take(statement, now) {
             Ok(_) => true,
-            // The board accepts a statement only after its suggestion, and accepts signatures or reports only after enough approvals. The
-            // missing statements may still arrive.
+            // The board accepts a statement about a suggestion only if it has that suggestion. Signatures and reports also need enough
+            // approvals first. The missing suggestion or approvals may still arrive.
             Err(Refusal::Unknown | Refusal::Misplaced) => false,
             // Retry later: a suggestion dated in the future becomes valid on that date.
             Err(_) if is_dated_ahead => false,
@@ -140,7 +140,7 @@ impl StoredBoard {
         }
     }
 
-    /// Locks the directory of suggestions, and then loads any new files. Waits if another process holds the lock.
+    /// Locks the directory of suggestions, and then loads any new files. Waits if another process has locked the directory.
     ///
     /// # Errors
     /// The directory cannot be made or read.
@@ -184,8 +184,8 @@ impl StoredBoard {
 
     /// Stores the `approval` statement.
     ///
-    /// Also writes a local consent file, which withholds this operator's partial `signatures` until enough operators have approved. A
-    /// change with a ceremony has no such signatures.
+    /// Also writes this operator's partial `signatures` to a local consent file. They are kept private until enough operators have
+    /// approved. A change that needs a ceremony has no partial signatures.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -199,8 +199,8 @@ impl StoredBoard {
         self.store(approval)
     }
 
-    /// Reads the partial signatures that the operator made when approving the suggestion. The operator's consent file holds them until
-    /// enough operators have approved.
+    /// Reads the operator's partial signatures for a suggestion. They were made when the operator approved it. They stay in the consent
+    /// file until enough operators have approved.
     ///
     /// # Errors
     /// The consent file is missing or damaged.
@@ -244,8 +244,8 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Delete just-expired suggestions and useless consents at once. Any other file might hold a statement that was refused only
-            // because its date is in the future. Keep it until the maximum age.
+            // Delete a file at once if its suggestion has just expired, or if it is a useless consent. Keep other files until the maximum
+            // age. Their statements may have been refused only for being dated in the future.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -259,11 +259,11 @@ impl StoredBoard {
         // Find the first handled file with this prefix; the set is sorted.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
         let was_handled = first_candidate.is_some_and(|name| name.starts_with(&prefix));
-        // A handled file that is not on the board was refused.
+        // If the file was handled but its suggestion is not on the board, the suggestion was refused.
         was_handled && self.board.entry(id).is_none()
     }
 
-    /// Returns the names of all files in the directory that belong to a suggestion.
+    /// Lists the directory, and returns the names of the files that belong to suggestions.
     fn files(&self) -> Result<Vec<String>, Error> {
         let entries = match fs::read_dir(&self.directory) {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -313,7 +313,7 @@ fn exceeds_max_age(path: &Path, now: u64) -> bool {
     now > unix_time.as_secs() + LIFETIME_S + AFTER_EXPIRY_S
 }
 
-/// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. In doubt, the answer is true.
+/// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. Returns true when in doubt.
 ///
 /// Some file systems ignore case or normalise Unicode. So this returns true if the name contains `consent.json` (ignoring case), or is not
 /// ASCII.
@@ -321,15 +321,16 @@ pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }
 
-/// Whether the operator has approved, on this machine, an unexpired suggestion that needs a ceremony.
+/// Whether the operator has approved a suggestion that needs a ceremony. The approval must have been given on this machine, and the
+/// suggestion must not have expired.
 ///
-/// Only consent files count. A compromised node could forge a signed approval, but its sandbox cannot write a consent file. Each file is
-/// named after the hash of the one suggestion it approves.
+/// Only consent files count. A compromised node could forge a signed approval, but its sandbox prevents it from writing a consent file.
+/// Each file is named after the hash of the one suggestion it approves.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
 
-/// Like [`has_approved_ceremony`], but searches only one directory, which has the suggestions for one lock.
+/// Like [`has_approved_ceremony`], but searches only `directory`. That directory holds the suggestions for one cluster lock.
 fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     let mut approved = BTreeSet::new();
     let mut suggestions = Vec::new();
@@ -345,7 +346,7 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds the suggestion `approved_id`, and that suggestion is unexpired and needs a ceremony.
+/// Whether the file holds an unexpired suggestion that needs a ceremony. The suggestion's ID must be `approved_id`.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
@@ -363,7 +364,7 @@ fn list_paths(directory: &Path) -> Vec<PathBuf> {
     entries.flatten().map(|entry| entry.path()).collect()
 }
 
-/// Splits a file name into the suggestion's ID and the ending after the first dot.
+/// Splits a file name at the first dot. Returns the suggestion's ID and the file extension.
 fn parse_file_name(name: &str) -> Option<(Id, &str)> {
     let (hex, ending) = name.split_once('.')?;
     Some((Id(Root(const_hex::decode_to_array(hex).ok()?)), ending))

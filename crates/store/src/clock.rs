@@ -1,4 +1,4 @@
-//! The node's clock, which is monotonic, anchored to wall time and counted from genesis.
+//! The node's monotonic clock. It counts time from genesis, and is anchored to wall time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub use custody::EpochClock;
 use duty::Time;
 
-/// The largest single correction of the clock, so that a jump of the wall clock does not make the slots jump.
+/// The most that one correction may move this clock. The limit keeps slot timing steady when the wall clock jumps.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
 
 /// A warning is logged once the node's clock and wall time differ by this many nanoseconds.
 pub const WARN_DRIFT_NS: i64 = 100_000_000;
 
-/// Time since genesis that never runs backwards. The clock is corrected towards wall time in small steps, and each correction applies to
-/// all clones.
+/// A clock that measures the time since genesis and never runs backwards. The clock is corrected towards wall time in small steps, and each
+/// correction applies to all clones.
 #[derive(Clone, Debug)]
 pub struct Clock {
     origin: Instant,

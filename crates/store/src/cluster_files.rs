@@ -28,7 +28,7 @@ pub use source::{load_cluster_file, load_definition, read_definition};
 /// The maximum size of a private key's file.
 const MAX_KEY_BYTES: usize = 4096;
 
-/// Where a node's lock and key are, and how much of the lock is verified.
+/// The locations of a node's cluster lock and key, and how much of the lock to verify.
 #[derive(Clone, Debug)]
 pub struct MembershipConfig {
     /// The node's directory, with the cluster lock.
@@ -43,8 +43,8 @@ pub struct MembershipConfig {
 
 /// The cluster as this node sees it.
 pub struct Membership {
-    /// The cluster lock, which is verified unless the operator skips the checks. Its builder registrations are verified later, by
-    /// `registrations`.
+    /// The cluster lock. It has been verified, unless the operator turned the checks off. The builder registrations in the lock are an
+    /// exception: `registrations` verifies them later.
     pub lock: Arc<Lock>,
     /// This node's key.
     pub key: NodeKey,
@@ -54,13 +54,13 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The lock's "verified" marker, to write once the builder registrations are verified too. `None` if the marker exists or verification
-    /// is skipped.
+    /// The marker that records the lock as verified. Write it only after the builder registrations are verified too. `None` if the marker
+    /// already exists, or if verification is skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 
 impl Membership {
-    /// Reads lock and key, and finds this node's position.
+    /// Reads the cluster lock and the node's key, and finds this node's position in the lock.
     ///
     /// # Errors
     /// The lock or the key is unreadable or invalid, or they do not belong together ([`Error::ForeignKey`]). An unsafe threshold is refused
@@ -70,7 +70,7 @@ impl Membership {
         // No `?` yet: errors in the lock are reported before errors in the key file.
         let key_result = load_key(&config.private_key_file);
         let checks_wallets = !config.wallets_verified;
-        // The marker file records that this lock was verified, and whether that included the wallets' signatures.
+        // The marker file records that this cluster lock was verified. It also records whether the wallets' signatures were checked.
         let mut marker = None;
         if let Ok(node_key) = &key_result
             && !config.no_verify
@@ -100,7 +100,7 @@ impl Membership {
         Arc::clone(&self.keys)
     }
 
-    /// Returns what the engine needs to know of each validator, as the lock has it.
+    /// Returns the engine's configuration for each validator, taken from the cluster lock.
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         validators(&self.lock)
     }
@@ -119,7 +119,7 @@ impl Membership {
 /// On success, writes a marker file into `directory`, so that the restart can skip these checks.
 ///
 /// # Errors
-/// A start would refuse the lock, or the key cannot be read.
+/// A starting node would refuse the lock, or the key cannot be read.
 pub(crate) fn verify_ahead(
     config: &MembershipConfig,
     next: &Lock,
@@ -146,7 +146,7 @@ pub(crate) fn verify_ahead(
         }
     }
     require_safe_threshold(next, path)?;
-    // Check that the next lock lists this node. `config_of_next_lock` makes the error name the next lock's file.
+    // Check that the next lock lists this node. Pass a config with the next lock's path, so that an error points to that file.
     let config_of_next_lock =
         MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
     own_share(next, &key, &config_of_next_lock).map(drop)
@@ -158,8 +158,8 @@ fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     let threshold = lock.definition.threshold as usize;
     let operators = lock.definition.operators.len();
     let quorum = qbft::minimum_threshold(operators);
-    // Below the quorum, two sets of signers may have no honest node in common. Each set could then complete one of two conflicting
-    // signatures.
+    // If the threshold is below the quorum, two sets of signers may have no honest node in common. The two sets could then sign conflicting
+    // messages.
     if threshold < quorum {
         return Err(Error::UnsafeThreshold { threshold, quorum, operators });
     }
@@ -190,8 +190,8 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
 
 /// Verifies the lock and returns the validators' keys. With `--no-verify`, only decodes the keys.
 ///
-/// Two checks are skipped. [`Membership::registrations`] verifies the builder registrations later, in the background. The wallets'
-/// signatures are not checked if the caller has verified them already.
+/// The builder registrations are not verified here. [`Membership::registrations`] verifies them later, in the background. The wallets'
+/// signatures are skipped too if the caller has already verified them.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
@@ -257,8 +257,7 @@ pub fn load_key(path: &Path) -> Result<NodeKey, Error> {
 
 /// Reads a secp256k1 key from a file with 64 hex digits.
 ///
-/// Two arguments are texts for errors: `what` names the file, and `advice_if_missing` tells the operator what to do if the file does not
-/// exist.
+/// `what` is the file's name in error messages. `advice_if_missing` tells the operator what to do if the file does not exist.
 ///
 /// # Errors
 /// The file cannot be read, or holds no key.
@@ -303,8 +302,8 @@ pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Displ
     Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
 }
 
-/// The machine's processors, as workers for verifying a lock. The verification is split into independent jobs ("pieces"), and one thread
-/// for each processor works through them.
+/// Verifies a lock on all of the machine's processors. The verification is split into independent jobs ("pieces"). Each processor gets one
+/// thread that runs these jobs.
 struct Cores;
 
 impl Workers for Cores {

@@ -1,4 +1,4 @@
-//! Finds damaged files that a node would ignore at its start, so that checks and backups can report them.
+//! Finds damaged files, so that checks and backups can report them. A starting node would ignore these files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
             continue;
         }
         for path in files_at(data.path(name)) {
-            // A file that no longer exists is not reported, because a running node may have just deleted it.
+            // A running node may have just deleted the file. So do not report a missing file.
             if !is_intact(&path, *shape) && path.exists() {
                 messages.push(format!(
                     "{} is damaged or cannot be read, so {loss}. Put a copy back, or delete it",
@@ -37,7 +37,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
     messages
 }
 
-/// Returns the JSON files in a directory. If the path is no readable directory, returns the path itself.
+/// Returns the JSON files in a directory. If the path is not a readable directory, returns the path itself.
 fn files_at(path: PathBuf) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(&path) else { return vec![path] };
     let paths = entries.flatten().map(|entry| entry.path());
@@ -46,7 +46,7 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
 
 /// Whether the file at `path` can be read and parsed.
 ///
-/// `path` is always a file. It must hold a signed exit if it comes from a directory (`Shape::Directory`), and any JSON otherwise.
+/// With `Shape::Directory`, `path` is one file in that directory, and must hold a signed exit. With `Shape::File`, any JSON is accepted.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use crate::names::{self, TABLE};
 use crate::row::Place;
 
-/// The data directory of a node. It consists of two directories if the slashing ledger is kept apart from the cluster lock, for example
-/// because the lock is on a read-only volume.
+/// The data directory of a node. The slashing ledger and the cluster lock can be in two separate directories, for example if the lock is on
+/// a read-only volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataDirectory {
     lock: PathBuf,
@@ -36,8 +36,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// The lock and the ledger are at their configured paths. Every other path is in the directory of the lock or of the ledger. Flags that
-    /// override such a path are ignored here.
+    /// The lock and the ledger are at their configured paths. Every other path is in the directory of the lock or of the ledger. A
+    /// command-line flag can override some of these other paths, but this function ignores such flags.
     ///
     /// # Panics
     /// The table lacks the name.

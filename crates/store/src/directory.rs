@@ -38,8 +38,8 @@ pub struct WriteOptions<'a> {
 /// Writes `node0`, `node1`, … into a directory that must be missing or empty.
 ///
 /// # Errors
-/// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); the files
-/// cannot be written; or the caller stopped it ([`Error::Stopped`]).
+/// The directory is not empty or cannot be created, or the files cannot be written. Returns [`Error::Leftover`] if a killed run left a
+/// draft, and [`Error::Stopped`] if the caller stopped the writing.
 pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<(), Error> {
     publish(directory, Leftover::Refuse, |draft| write_nodes(draft, cluster, writing))
 }
@@ -48,7 +48,7 @@ pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptio
 pub struct NodeFiles<'a> {
     /// The cluster lock.
     pub lock: &'a Lock,
-    /// How many validators at the end of the lock are new and need deposits.
+    /// The number of new validators, which need deposits. They are the last validators in the lock.
     pub new_validators: usize,
     /// The network of the cluster.
     pub network: &'a Network,
@@ -74,7 +74,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// Returned by `publish`'s closure to have the draft moved into place.
+/// A closure returns this value to tell `publish` to move the draft directory into place.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -98,7 +98,8 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
 /// The files first go into a temporary directory, the *draft*. `finish` can add more files to the draft before it is put in place.
 ///
 /// # Errors
-/// The directory is not empty or cannot be created, a killed run has left a draft ([`Error::Leftover`]), or a file cannot be written.
+/// The directory is not empty, or the directory or a file cannot be written. Returns [`Error::Leftover`] if a killed process has left its
+/// draft behind.
 pub fn write_tree<'a>(
     directory: &Path,
     files: impl IntoIterator<Item = (&'a str, &'a [u8])>,
@@ -174,7 +175,7 @@ fn make_private(directory: &Path) -> Result<(), Error> {
     fs::set_permissions(directory, private).map_err(|cause| write_error(directory, cause))
 }
 
-/// Writes a new file with these permissions and waits until it is on disk. Removes the file if that fails.
+/// Writes a new file with these permissions and waits until it is on disk. If the write fails, removes the file.
 ///
 /// # Errors
 /// The file already exists, or the write fails.
@@ -249,8 +250,8 @@ pub fn write_new(
     })
 }
 
-/// Replaces a file atomically, so that after a crash it has either the old or the new content. Keeps the file's owner only if that owner
-/// also owns the directory.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. The file keeps its owner only if the
+/// directory has the same owner.
 ///
 /// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///
@@ -261,10 +262,10 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
         return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
     };
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
-    // A killed run may have left a draft of this name, because in a container every run has the same process ID.
+    // In a container, every run has the same process ID. So a killed run may have left a draft with this name.
     let _ = fs::remove_file(&draft);
-    // Keep the old file's owner only if that user also owns the directory. Without this check, anyone could plant the file in a shared
-    // directory, and would own the new content.
+    // Keep the old file's owner only if that user also owns the directory. Otherwise, in a shared directory, any user could create the file
+    // in advance. That user would then own the new content.
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
@@ -272,7 +273,7 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
         Ok(()) => sync_directory(&parent),
         Err(Error::Write { cause, .. }) => {
             let written = overwrite_instead(path, bytes, cause);
-            // The draft is removed only now, so that a crash while overwriting does not lose the content.
+            // The draft preserves the content in case of a crash during the overwrite. So remove the draft only now.
             let _ = fs::remove_file(&draft);
             written
         }
@@ -300,16 +301,16 @@ pub fn drafted(draft: &str) -> Option<&str> {
     if is_process_id { Some(name) } else { None }
 }
 
-/// Gives a file to the owner of its directory, so that the node can read what a command has written as root. Has no effect unless this
-/// process runs as root.
+/// Changes a file's owner to the owner of its directory. The node can then read the file even if a command wrote it as root. Has no effect
+/// unless this process runs as root.
 pub fn give_to_owner_of_parent(path: &Path) {
     if let Ok(parent) = fs::metadata(path.with_file_name(".")) {
         let _ = std::os::unix::fs::lchown(path, Some(parent.uid()), Some(parent.gid()));
     }
 }
 
-/// Fallback for a failed rename: overwrites the file in place if it is a mount point or its directory is read-only. Otherwise returns
-/// `cause`. The file keeps its permissions.
+/// Overwrites a file in place after a rename has failed. The file keeps its permissions. This applies only if the file is a mount point or
+/// its directory is read-only. In any other case, returns `cause`.
 pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     let is_rename_impossible =

@@ -1,5 +1,4 @@
-//! The file with the proofs that a node's cluster locks were replaced by changes. The file survives a change of the lock, and is part of
-//! backups.
+//! The file that proves which of a node's cluster locks were replaced. The file is kept when the lock changes, and is included in backups.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +16,7 @@ const VOID: &str = "void";
 const MAX_BYTES: usize = 16 << 20;
 
 /// Reads what the node knows about changes of its cluster: the proofs that locks were replaced, and the changes that were abandoned. `lock`
-/// is the lock that the node runs. A missing file counts as empty.
+/// is the node's current cluster lock. A missing file counts as empty.
 ///
 /// # Errors
 /// The file is there and cannot be read.
@@ -44,7 +43,7 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
-    // The archive holds former locks and abandoned ceremonies. Only a ceremony's directory has a suggestion ID file.
+    // The archive holds former locks and abandoned ceremonies. Only the directory of a ceremony contains a file with the suggestion's ID.
     let with_id = |directory: PathBuf| {
         let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);
@@ -53,7 +52,7 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     entries.map(|entry| entry.path()).filter_map(with_id)
 }
 
-/// Writes the node's proofs that its locks were replaced.
+/// Stores the proofs that this node's cluster locks were replaced.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -64,8 +63,8 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds the new data directory's `ENDS` file, copying from `old_directory` the proofs that locks were replaced. The file lists
-/// `old_lock`, so that the node recognises peers that still run that lock.
+/// Builds the `ENDS` file for the new data directory. This file holds the proofs that locks were replaced, which are copied from
+/// `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // Ignore a read error: the new key shares must be stored regardless.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());
@@ -73,15 +72,15 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
 }
 
-/// Writes a marker file named `void` for each abandoned change. Release 0.3.0 reads only these markers, so the changes stay abandoned after
-/// a downgrade.
+/// Writes a marker file named `void` for each abandoned change. Release 0.3.0 reads only these markers. They keep the changes abandoned
+/// after a downgrade to that release.
 ///
 /// # Errors
 /// A marker file or its directory cannot be written.
 pub fn note_void_for_older_releases(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     for id in ends.void_changes() {
         let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);
-        // A restored node lacks the abandoned ceremony's directory, so a new directory is made for the marker.
+        // After a restore, the directory of the abandoned ceremony is missing. In that case, create a new directory for the marker file.
         let ceremony_directory =
             existing.unwrap_or_else(|| data.path(names::FORMER_LOCKS).join(format!("abandoned-{id}-void")));
         if ceremony_directory.join(VOID).exists() {

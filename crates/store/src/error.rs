@@ -98,7 +98,7 @@ pub enum Error {
     LedgerElsewhere {
         /// The configured path.
         path: PathBuf,
-        /// The ledger's usual path, beside the cluster lock. A ledger exists there.
+        /// The path of the ledger that exists in the usual place, beside the cluster lock.
         usual: PathBuf,
     },
     /// There is neither a slashing ledger nor a declared signing history.
@@ -145,7 +145,7 @@ pub enum Error {
         /// Why the file cannot be renamed to mark it as imported.
         cause: io::Error,
     },
-    /// The declared history was imported, but its file cannot be renamed to mark that.
+    /// The declared signing history was imported, but its file cannot be renamed to mark it as imported.
     #[error(
         "imported the signing history {} into the slashing ledger, but cannot rename it: {cause}. {}",
         path.display(), custody::remedy(cause).unwrap_or("Make its directory writable")
@@ -181,8 +181,8 @@ pub enum Error {
     /// The slashing ledger cannot be opened.
     #[error(transparent)]
     Ledger(#[from] custody::Error),
-    /// An operation on the slashing ledger has failed. Either its storage has failed, or the ledger's rules reject the input, such as a
-    /// history of another network.
+    /// An operation on the slashing ledger has failed. Either the storage has failed, or the ledger has rejected the input. For example, it
+    /// rejects a signing history from another network.
     #[error("slashing ledger {}: {cause}", path.display())]
     LedgerRules {
         /// The ledger's path.
@@ -190,7 +190,7 @@ pub enum Error {
         /// What is wrong.
         cause: slashing::Error,
     },
-    /// The slashing ledger's content cannot be read from its running node.
+    /// The slashing ledger cannot be read through the running node that uses it.
     #[error("cannot read the slashing ledger {}: {why}", ledger.display())]
     LedgerRead {
         /// The ledger.
@@ -210,7 +210,8 @@ pub enum Error {
     },
 }
 
-/// Returns the advice for a file that cannot be read: `missing` if the file does not exist, and otherwise advice that fits the cause.
+/// Returns advice for a file that cannot be read. If the file does not exist, the advice is the text in `missing`. Otherwise the advice
+/// depends on `cause`.
 fn read_remedy(cause: &io::Error, missing: &'static str) -> &'static str {
     match cause.kind() {
         io::ErrorKind::NotFound => missing,

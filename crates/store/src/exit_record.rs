@@ -12,8 +12,8 @@ pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the record of exits";
 
-/// Held while the file is read, extended and written back. Two tasks of a node write the file, and neither may undo what the other has
-/// added.
+/// Two tasks of a node write the file, and neither may undo the other's additions. So a task holds this mutex while it reads, extends and
+/// rewrites the file.
 static WRITING: Mutex<()> = Mutex::new(());
 
 /// Reads the record of exits from the data directory. A missing file counts as an empty record.

@@ -1,5 +1,5 @@
-//! Stores pending exits. This node's partial exits wait for the other operators, who may take days to sign. Complete exits wait for the
-//! chain, which may take weeks.
+//! Stores pending exits. This node's partial exits may wait days for the other operators to sign. Fully signed exits may wait weeks for the
+//! chain.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,10 +15,11 @@ use crate::{DataDirectory, Error, directory, names};
 /// The maximum size of an exit's file. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
 
-/// The file extension of a *note*: an empty file which records that the operator has cancelled ("dropped") an exit.
+/// The file extension of a *note*. A note is an empty file that marks an exit as cancelled ("dropped") by the operator.
 const DROPPED: &str = "dropped";
 
-/// An empty file `VALIDATOR-EPOCH.dropped` records a dropped exit. With this word as `EPOCH`, it covers all exits of the validator.
+/// A dropped exit is recorded as an empty file `VALIDATOR-EPOCH.dropped`. If `EPOCH` is this word, the file covers all exits of the
+/// validator.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -33,7 +34,8 @@ impl ExitStore {
         ExitStore { directory: data.path(names::EXITS) }
     }
 
-    /// Returns the store of complete exits. These have the validator's full signature, so they stay valid when the key shares change.
+    /// Returns the store for fully signed exits. They carry the validator's combined signature, so they stay valid when the key shares
+    /// change.
     pub fn complete(data: &DataDirectory) -> ExitStore {
         ExitStore { directory: data.path(names::COMPLETE_EXITS) }
     }
@@ -81,7 +83,7 @@ impl ExitStore {
         paths.filter_map(read_exit).collect()
     }
 
-    /// Stores the partial exits in a set of signatures that this node sends. Errors are logged.
+    /// Stores any partial exits from `set`, a set of this node's outgoing signatures. Logs any error.
     pub fn store(&self, set: &PartialSet) {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
@@ -110,7 +112,7 @@ impl ExitStore {
 
     /// Deletes an exit. Call this once it has been published, or if the chain will never accept it.
     pub fn delete(&self, key: &GroupKey, epoch: Epoch) {
-        // An error is ignored, because the file need not exist. The exit may have come from other operators, without this node storing it.
+        // Ignore an error, because the file may not exist. This node may have received the exit from other operators and never stored it.
         let _ = fs::remove_file(self.path(key, epoch));
     }
 
@@ -135,8 +137,8 @@ impl ExitStore {
         Ok(discarded)
     }
 
-    /// Notes that the operator has dropped this exit. Without the note, the peers' partial signatures would complete the exit again. The
-    /// note stays until the operator signs that exit again.
+    /// Writes a note that the operator has cancelled ("dropped") this exit. Without the note, the node would rebuild the exit from the
+    /// peers' partial signatures. The note stays until the operator signs that exit again.
     ///
     /// # Errors
     /// The note cannot be written.
@@ -164,8 +166,8 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
     }
 
-    /// Whether the operator has dropped this exit (`exit drop`). Side effect: also records the drop in the format of release 0.3.0, so that
-    /// it survives a downgrade.
+    /// Whether the operator has dropped this exit (`exit drop`). If so, this call also records that decision in the format of release
+    /// 0.3.0. The exit then stays dropped after a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {
@@ -174,7 +176,7 @@ impl ExitStore {
         is_dropped
     }
 
-    /// Records the cancellation of this exit in the form that release 0.3.0 understands, in case of a downgrade.
+    /// Records that this exit is cancelled. Uses the format of release 0.3.0, in case the operator downgrades.
     ///
     /// This release can cancel all exits of a validator with one file. Release 0.3.0 needs one file per exit.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
@@ -184,8 +186,7 @@ impl ExitStore {
         }
     }
 
-    /// Undoes the operator's cancellation of this exit, by deleting the files that record the cancellation. Call this when the operator
-    /// signs or approves the exit again.
+    /// Deletes the files that mark this exit as cancelled. Call this when the operator signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
         for note in exits::notes_against(*key, epoch) {
             // Usually the note does not exist.
@@ -193,7 +194,7 @@ impl ExitStore {
         }
     }
 
-    /// Stores a partial exit that the operator has just signed, and deletes any note that the exit was dropped.
+    /// Stores a partial exit that the operator has just signed. If a note marks this exit as dropped, the note is deleted.
     ///
     /// # Errors
     /// The exit's file cannot be written.
@@ -203,8 +204,8 @@ impl ExitStore {
         self.write(key, exit)
     }
 
-    /// Moves the notes about dropped exits to `successor`, the new key shares' store. A note applies to a validator, so it outlives the key
-    /// shares.
+    /// Moves the notes about dropped exits to `successor`, the exit store for the new key shares. A note applies to a validator, so the
+    /// note stays valid when the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         for note in self.notes() {
             let path = successor.notes_directory().join(note.file_name());
@@ -219,8 +220,8 @@ impl ExitStore {
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory of the marker files that record dropped exits. That is always the directory of partial exits (`names::EXITS`),
-    /// even for the store of complete exits.
+    /// Returns the directory for notes about dropped exits. These marker files are always stored with the partial exits (`names::EXITS`),
+    /// even if `self` stores complete exits.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }
@@ -230,7 +231,7 @@ impl ExitStore {
         self.notes_directory().join(format!("{key}-{epoch}.{DROPPED}"))
     }
 
-    /// Checks that all files can be opened, so that [`ExitStore::by_validator`] skips none for lack of permission.
+    /// Checks that all files can be opened. Without this check, [`ExitStore::by_validator`] could skip a file for lack of permission.
     ///
     /// # Errors
     /// The directory or a file is there, and cannot be opened.
@@ -256,8 +257,8 @@ impl ExitStore {
     }
 }
 
-/// Copies the cancellations and the complete exits into the data directory of a changed cluster. Partial exits are left behind, because the
-/// old key shares have signed them.
+/// Copies the fully signed exits and the cancellations of exits into the new data directory after a cluster change. Partial exits were
+/// signed with the old key shares, so they are not copied.
 ///
 /// # Errors
 /// An old file cannot be opened, or a new one cannot be written.
@@ -275,8 +276,8 @@ pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Resu
     Ok(())
 }
 
-/// Writes a file durably, creating its directory if necessary. Whatever is created gets the owner of its parent directory, in case this
-/// runs as root.
+/// Writes a file durably, creating its directory if necessary. This code may run as root, so each new file or directory gets the same owner
+/// as its parent directory.
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     make_directory(path.parent().unwrap_or(path))?;
     directory::replace_file(path, bytes, 0o600)?;
@@ -290,7 +291,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
     }
     fs::create_dir_all(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })?;
     directory::give_to_owner_of_parent(path);
-    // Not `Path::parent`: for a bare name it returns an empty path, which cannot be opened.
+    // Do not use `Path::parent` here. For a bare name, it returns an empty path, which cannot be opened.
     let parent = path.with_file_name(".");
     directory::sync_directory(&parent)
 }

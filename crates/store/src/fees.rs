@@ -44,8 +44,8 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Seconds by which the clocks of two operators may differ.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// Returns the highest timestamp that a registration may have at present. That is the current time plus the tolerance for other operators'
-/// clocks.
+/// Returns the highest timestamp that is currently allowed in a registration. That is the current time plus a tolerance for the clocks of
+/// other operators.
 pub fn latest_time() -> u64 {
     unix_now() + CLOCK_TOLERANCE_S
 }
@@ -99,8 +99,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// First drops stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead; new ones may have any date. Then keeps two per validator:
-/// the newest that is due, and the newest that is not yet.
+/// A stored registration is dropped if its timestamp is more than [`CLOCK_TOLERANCE_S`] in the future. New registrations may have any
+/// timestamp. Each validator then keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -111,8 +111,7 @@ pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result
         read(path)?.into_iter().partition(|stored| affected_validators.contains(&stored.message.pubkey));
     let now = unix_now();
     stored_of_affected.retain(|stored| stored.message.timestamp <= now + CLOCK_TOLERANCE_S);
-    // The new registrations come first, so that they win over stored registrations with the same timestamp. The caller has verified
-    // them.
+    // The caller has verified the new registrations. They come first, so that they win over stored registrations with the same timestamp.
     let candidates = registrations.iter().copied().chain(stored_of_affected);
     let (due, future): (Vec<_>, Vec<_>) =
         candidates.partition(|registration| registration.message.timestamp <= now);
@@ -158,9 +157,11 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     Some(registration.message.gas_limit)
 }
 
-/// The fee recipients that the node used most recently, for the validators whose recipient was changed after the cluster's creation.
+/// The fee recipients that the node used most recently. A validator is listed only if its recipient was changed after the cluster was
+/// created.
 ///
-/// This record is unsigned, so it is never used to choose a fee recipient. It only detects an outdated file of signed registrations.
+/// This record is unsigned, so it is never used to choose a fee recipient. It only serves to detect that the file of signed registrations
+/// is outdated.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
     /// For each validator, the latest fee recipient and any recently replaced recipients.
@@ -169,8 +170,8 @@ pub struct LastPaid {
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the fee recipients that the node used most recently, and the time at which the node stored them. A validator is listed only if its
-/// recipient was changed after the cluster's creation.
+/// Reads the fee recipients that the node used most recently. Also returns the time at which they were stored. A validator is listed only
+/// if its recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     // The file of former fee recipients also lists the current ones.
     let path = former::path(data);
@@ -197,10 +198,10 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }
 
-/// The registrations that are in effect for a cluster, and the reasons why other registrations are not.
+/// A cluster's registrations, split into those in effect, those dated in the future, and the invalid ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
-    /// Each validator's newest valid registration. Omits validators whose newest one is the lock's.
+    /// The newest valid registration of each validator. A validator is omitted if its newest registration is the one in the cluster lock.
     pub changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// The registrations that are dated in the future. Their signatures are not verified.
     pub early: Vec<SignedValidatorRegistration>,
@@ -208,8 +209,8 @@ pub struct Effective {
     pub problems: Vec<String>,
 }
 
-/// Returns the message for a registration that is not in effect yet, because its timestamp is in the future. [`Effective::early`] lists
-/// these registrations.
+/// Returns the message for a registration with a timestamp in the future. Such a registration is not in effect yet. [`Effective::early`]
+/// lists these registrations.
 pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     format!(
         "the registration of {} with the fee recipient {} is dated {} seconds ahead of this machine's clock",
@@ -219,8 +220,8 @@ pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     )
 }
 
-/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must be newer than the lock's, not be dated
-/// after `time`, and have a valid signature.
+/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must have a valid signature. Its timestamp must
+/// be later than that of the lock's registration, and no later than `time`.
 pub fn effective(
     lock: &Lock,
     keys: &KeyTable,

@@ -80,7 +80,8 @@ impl Format {
 
     /// Guesses a file's format from the keywords in it.
     pub fn of(file: &[u8]) -> Option<Format> {
-        // These bytes can interrupt a keyword: zero bytes in UTF-16, line breaks in wrapped text, and backslashes in quoted text.
+        // Ignore bytes that can appear in the middle of a keyword. UTF-16 adds zero bytes, wrapping adds line breaks, and quoting adds
+        // backslashes.
         const IGNORED_BYTES: &[u8] = b"\0\r\n\\";
         let head: Vec<u8> =
             file.iter().take(SEARCHED_BYTES).filter(|byte| !IGNORED_BYTES.contains(byte)).copied().collect();
@@ -89,18 +90,18 @@ impl Format {
         Format::ALL.into_iter().find(|format| format.words.iter().any(has_all_words))
     }
 
-    /// Returns a message that names the file's apparent format, if that is a known format but none of the `expected` formats.
+    /// Guesses the file's format. If it is a known format but not one of the `expected` formats, returns a message that names it.
     pub fn mistaken(file: &[u8], expected: &[Format]) -> Option<String> {
         let found = Format::of(file).filter(|found| !expected.contains(found))?;
         let names: Vec<&str> = expected.iter().map(|format| format.name).collect();
         Some(format!("it seems to be {}, and not {}", found.name, names.join(" or ")))
     }
 
-    /// Parses the documents of this format in a file. The file may be a single document, a list, an API's response, a quoted string, or
-    /// text that was pasted from a message.
+    /// Parses a file that holds one or more documents of this format. The file may be a single document, a list, an API's response, a
+    /// quoted string, or text that was pasted from a message.
     ///
     /// # Errors
-    /// A message that says what the file seems to be and what is wrong with it. One damaged document fails the whole file.
+    /// The call fails if even one document is damaged. The message says what the file seems to be and what is wrong with it.
     pub fn read<T>(self, file: &[u8], parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<Vec<T>, String> {
         let single_document_error = match parse(file) {
             Ok(only) => return Ok(vec![only]),
@@ -140,9 +141,9 @@ impl Format {
         // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // Pasted text often lacks its closing braces, and may have lost content with them. Adding the braces is safe for a signed document,
-        // because lost content makes the signature invalid. An unsigned document, such as a signing history, is not repaired: nothing would
-        // reveal its lost entries.
+        // Pasted text often lacks its closing braces, and some content may be missing too. Add the braces only to a signed document, where
+        // missing content makes the signature invalid. In an unsigned document, such as a signing history, nothing would reveal the missing
+        // entries.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {
@@ -165,8 +166,8 @@ impl Format {
         }
     }
 
-    /// Appends the documents in a JSON value to `found`, looking inside lists, quoted strings and wrapper objects. Returns `None` if the
-    /// value contains something that is no document, or is nested more than `levels_left` levels deep.
+    /// Finds the documents in a JSON value, and appends them to `found`. Also looks inside lists, quoted strings and wrapper objects.
+    /// Returns `None` if the value contains anything other than documents, or has more than `levels_left` levels of nesting.
     fn collect_from_value(self, json: &str, levels_left: usize, found: &mut Vec<String>) -> Option<()> {
         if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
             return items.iter().try_for_each(|item| {
@@ -179,8 +180,8 @@ impl Format {
             return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // Unwrap `data`, `exit` or `signed_exit_message`. In a signing history, `data` is a wrapper only if it is the sole field, because
-        // EIP-3076 has a `data` field of its own.
+        // Unwrap `data`, `exit` or `signed_exit_message`. An EIP-3076 signing history has a `data` field of its own. So in a history,
+        // `data` counts as a wrapper only if there is no other field.
         let is_bare_history = self == Format::HISTORY && fields.len() != 1;
         let wrapped = if is_bare_history { None } else { fields.get("data") };
         match wrapped.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
@@ -198,7 +199,8 @@ impl Format {
             if let Some(message) = Format::mistaken(file, &expected_formats) {
                 return message;
             }
-            // "Missing field" is left out, because it says nothing useful about a file of another format.
+            // The file has another format, so a "missing field" error from the parser says nothing useful. Leave that error out of the
+            // message.
             let detail = if parser_error.contains("missing field") {
                 String::new()
             } else {
@@ -218,7 +220,7 @@ impl Format {
     }
 }
 
-/// Explains why no documents were found in a file, if the file looks like a JSON list. Returns `None` for any other file.
+/// If the file looks like a JSON list, explains why no documents were found in it. Returns `None` for any other file.
 fn list_error(file: &[u8]) -> Option<String> {
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");
     match cluster::text::from_json::<Vec<IgnoredAny>>(file) {

@@ -19,8 +19,8 @@ const MAX_BYTES: usize = 1 << 20;
 pub struct LearnedAddresses {
     /// The public address at which peers last saw this node.
     pub own: Option<Ipv4Addr>,
-    /// Each node's multiaddrs. Nodes are identified by public key and not by position in the lock, because positions can shift when the
-    /// operators change.
+    /// Each node's multiaddrs. A node's position in the lock can shift when the operators change, so the map identifies nodes by public
+    /// key.
     pub peers: BTreeMap<String, Vec<String>>,
 }
 

@@ -1,5 +1,5 @@
-//! Access to a slashing ledger from another process, whether or not its node is running. A ceremony uses this to make the old key shares
-//! expire, and commands use it to [`read`] a ledger.
+//! Lets another process access a node's slashing ledger, whether the node is running or stopped. A ceremony uses this module to make the
+//! old key shares expire. Commands use it to [`read`] the ledger.
 //!
 //! ```text
 //!   ceremony ── LedgerControl ──► control socket ──► ControlServer ──► Custody ──► Ledger      node is running
@@ -41,8 +41,8 @@ pub struct LedgerControl {
 }
 
 impl LedgerControl {
-    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later. A ceremony asks for this
-    /// before it replaces the key shares.
+    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later. A ceremony needs this
+    /// epoch before replacing the key shares.
     ///
     /// # Errors
     /// - An earlier ceremony has already set the shares' expiry.
@@ -54,7 +54,7 @@ impl LedgerControl {
         }
     }
 
-    /// Makes the ledger durably refuse everything after the epoch `last`.
+    /// Makes the ledger refuse all blocks and attestations after the epoch `last`. This limit is stored on disk.
     ///
     /// Returns `Ok(Err(epoch))` and stores nothing if the ledger has already permitted a signature in an `epoch` after `last`.
     ///
@@ -79,9 +79,10 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that no earlier ceremony has given the ledger's key shares a last epoch. A missing ledger passes the check.
+    /// Checks that the ledger has no last epoch for its key shares. An earlier ceremony may have set one. A missing ledger passes the
+    /// check.
     ///
-    /// Key shares with a last epoch belong to an outdated cluster lock, which must not be the basis of another change.
+    /// If the key shares have a last epoch, their cluster lock is outdated. A new change must not start from an outdated lock.
     ///
     /// # Errors
     /// The ledger cannot be reached, or has a last epoch.
@@ -118,8 +119,8 @@ impl LedgerControl {
         reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
     }
 
-    /// Executes the command directly on the ledger file. This is the fallback if no node answers on the control socket. If a node is
-    /// running nevertheless, it has locked the file, and the call fails.
+    /// Executes the command directly on the ledger file. This is the fallback if no node answers on the control socket. A node that is
+    /// running but does not answer still holds the file lock. In that case the call fails.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
         if let Some(refusal) =
@@ -135,11 +136,12 @@ impl LedgerControl {
         }
         let ledger_error = |cause| Error::LedgerRules { path: self.data.ledger().to_owned(), cause };
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
-        // This file might be only a copy of the ledger, while the node runs elsewhere.
+        // The node might be running elsewhere, and this file might be only a copy of its ledger.
         let is_unsafe_on_copy = match command {
             // A copy lacks later signatures.
             Command::SignedUpTo => true,
-            // A new promise in a copy would not stop the node from signing. An equal or earlier promise is already binding.
+            // Writing a new promise into a copy would not stop the node from signing. But a stored promise for the same or an earlier epoch
+            // already binds the node.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);

@@ -7,12 +7,12 @@
 //! ```
 //!
 //! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
-//! assumed. A declaration with no network and no validators ([`directory::empty_history`]) means: any validator that is not yet in the
-//! ledger has never signed.
+//! assumed. An empty declaration ([`directory::empty_history`]) names no network and no validators. It states that all validators missing
+//! from the ledger have never signed.
 //!
-//! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A node
-//! with neither a ledger nor a declaration does not start, because a deleted ledger must never look like a new ledger. For the same reason,
-//! no ledger is created from a declaration that cannot be marked as imported.
+//! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A
+//! deleted ledger must never look like a new ledger. So a node refuses to start if it has neither a ledger nor a declaration. For the same
+//! reason, a ledger is created only if its declaration can be marked as imported.
 
 mod declaration;
 mod markers;
@@ -35,8 +35,7 @@ pub use markers::{
     declare_after_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
 };
 
-/// Checks that the node has a ledger, or a readable signing history from which to create a ledger. The ledger is not opened, and no file is
-/// written.
+/// Checks that the node has a ledger, or can create one from a readable signing history. The ledger is not opened, and no file is written.
 ///
 /// # Errors
 /// [`Error::NoLedger`] if both are missing. An unreadable signing history is an error even if there is a ledger.
@@ -82,7 +81,7 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 /// history.
 ///
 /// # Errors
-/// The errors of [`open_ledger`]. But here it is no error if another process uses the ledger.
+/// The errors of [`open_ledger`]. However, a ledger in use by another process is not an error here.
 pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
     // There must be a ledger, or a history from which to create one.
@@ -106,7 +105,7 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>)
     if let Some(key) = first_without_history(&unknown, &declarations) {
         return Err(missing_history_error(path, key, declarations));
     }
-    // The path is tested again, because a node's first start may have created the ledger meanwhile.
+    // A node may have started and created the ledger since the earlier check, so check the path again.
     if exists(path)? {
         // With an owner, `examine` also checks that the ledger belongs to this cluster and network.
         SqliteStore::examine(path, Some(&expected_owner))?;
@@ -116,7 +115,7 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>)
     require_writable(path)
 }
 
-/// Checks that this user has write access to the ledger's directory, and to each file of the ledger that exists.
+/// Checks that this user can write to the ledger's directory and to all existing ledger files.
 fn require_writable(ledger: &Path) -> Result<(), Error> {
     let real_path = ledger.canonicalize().unwrap_or_else(|_| ledger.to_owned());
     let parent = real_path.with_file_name("");
@@ -154,8 +153,8 @@ pub struct ImportOutcome {
 /// key of a share.
 ///
 /// A crash must not leave a ledger that has a validator but lacks its history. So the history of new validators is first written to a file,
-/// the *declaration*. The declaration is imported once it covers all new validators. Until then, only the histories of validators already
-/// in the ledger are imported.
+/// the *declaration*. The declaration is imported once it covers all new validators. Until then, a validator's history is imported only if
+/// the ledger already has that validator.
 ///
 /// # Errors
 /// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
@@ -166,7 +165,7 @@ pub fn import(
     strategy: Strategy,
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
-    // A dry run on a ledger in memory rejects a bad history before anything is written.
+    // First try the import on an in-memory ledger. This dry run rejects a bad history before anything is written.
     let dry_run_report = check_import(owner, history).map_err(|error| rules_error(path, error))?;
     let ledger_exists = exists(path)?;
     let new_validators = unknown_validators(path, owner)?;
@@ -195,8 +194,8 @@ pub fn import(
     Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Writes `to_declare` to the declaration file. `new_validators` lists the validators that the ledger lacks. Returns those that still have
-/// no history.
+/// Writes `to_declare` to the declaration file. `new_validators` lists the validators that the ledger lacks. Returns the new validators
+/// that still have no signing history.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,
@@ -205,12 +204,12 @@ fn write_declaration(
     ledger_exists: bool,
 ) -> Result<Vec<GroupKey>, Error> {
     if ledger_exists {
-        // Declare only the validators that the ledger lacks. Otherwise, if the ledger were lost, it would be rebuilt from an outdated
-        // history of the other validators.
+        // Declare only the validators that the ledger lacks. For the other validators, the declared history would be outdated. A lost
+        // ledger must not be rebuilt from such a history.
         let new_keys: BTreeSet<_> = new_validators.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| new_keys.contains(&validator.pubkey));
     }
-    // The write replaces the existing declaration file, so merge in that file's content.
+    // The existing declaration file will be overwritten, so include its content in the new file.
     let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(data.ledger(), error))?;
     let listed_keys = merged.keys();
@@ -222,8 +221,8 @@ fn write_declaration(
     Ok(still_without_history)
 }
 
-/// Reads the history files that await import. Skips a file that cannot be renamed to mark it as imported. Otherwise a lost ledger would be
-/// rebuilt from that outdated file.
+/// Reads the history files that await import. An import renames its file to mark it as used, so this function skips any file that cannot be
+/// renamed. Such a file would stay in place and become outdated. A lost ledger would then be rebuilt from it.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -237,7 +236,8 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // A node that finds a ledger runs the doppelganger check only on request. This function creates the ledger, so it makes that request.
+    // Once a ledger exists, the node runs the doppelganger check only if a marker file requests it. This function creates the ledger, so
+    // write that marker first.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
@@ -264,7 +264,7 @@ fn import_for_known_validators(
     Ok(report)
 }
 
-/// Returns the history that awaits import, merged from all files, and the path of one of them.
+/// Merges all signing history files that await import. Returns the path of one of those files, and the merged history.
 ///
 /// Exception: if one file is an empty history, only that file is returned. An empty history means: any validator not yet in the ledger has
 /// never signed.
@@ -275,7 +275,7 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // Skip a file that cannot be marked as imported. After a loss of the ledger, its outdated history would be imported again.
+        // Skip a file that cannot be marked as imported. Otherwise, a lost ledger would later be rebuilt from that outdated file.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
@@ -289,8 +289,8 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     Ok(Some((file, joined)))
 }
 
-/// Writes the signing history that the node imports into its ledger at the next start. The file is called a *declaration*, and replaces any
-/// earlier declaration. Returns the file's path.
+/// Writes a signing history to a file, called a *declaration*. The node imports this file into its ledger at the next start. Any earlier
+/// declaration is replaced. Returns the file's path.
 ///
 /// # Errors
 /// The file can be written neither next to the lock nor next to the ledger.
@@ -298,8 +298,8 @@ pub fn declare(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, E
     declaration::write(data, history)
 }
 
-/// Returns the owner's validators that the ledger does not have, which is all of them if there is no ledger. Returns an empty list if the
-/// ledger belongs to another cluster or network.
+/// Returns the validators of `owner` that are missing from the ledger. If no ledger exists, returns all of them. Returns an empty list if
+/// the ledger belongs to another cluster or network.
 ///
 /// # Errors
 /// The ledger is damaged or in use by another process, or the disk fails.
@@ -328,7 +328,7 @@ fn missing_from_ledger(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root)
 /// Opens an existing ledger.
 ///
 /// # Errors
-/// The ledger is missing, damaged, of another owner, or in use by another process, or the disk fails.
+/// The ledger is missing or damaged, belongs to another owner, or is in use by another process. The call also fails on a disk error.
 pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     with_ledger_path(path, Ledger::open(SqliteStore::open(path, owner)?))
 }
@@ -375,7 +375,7 @@ fn open_and_import_declared(
     for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        // A file that cannot be marked as imported is imported again at every start, so do not log it.
+        // If the file cannot be marked as imported, every start imports it again. Do not log these repeated imports.
         if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();
@@ -406,9 +406,10 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first validator that no `declared` file lists.
+/// Returns the first validator that has no signing history in the `declared` files.
 ///
-/// A file that cannot be renamed does not count. Otherwise a lost ledger would be rebuilt from that outdated file.
+/// A file counts only if it can be renamed to mark it as imported. Without the rename, a lost ledger would be rebuilt from the outdated
+/// file.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -421,7 +422,7 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
 
 /// Returns the error for a validator that has no usable history.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
-    // The validator might be in a history file that was skipped because it cannot be renamed. If so, name that file in the error.
+    // A history file is skipped if it cannot be renamed. If such a file lists the validator, name that file in the error.
     let with_validator = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
     if let Some(Declaration { path, marking_error: Some(cause), .. }) = with_validator {
         return Error::Unmarkable { path: ledger.to_owned(), declaration: path, cause };
@@ -429,15 +430,15 @@ fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration
     Error::NoHistory { path: ledger.to_owned(), key }
 }
 
-/// Tries an import on a ledger in memory, so that a refused file does not leave an empty ledger on disk.
+/// Tries the import on an in-memory ledger. That way, a refused file leaves no empty ledger on disk.
 ///
 /// # Errors
-/// The history is for another network than the owner's, or has an epoch or slot out of range.
+/// The history does not match the network of `owner`, or has an epoch or slot out of range.
 pub fn check_import(owner: &Owner, history: &Interchange) -> Result<Imported, slashing::Error> {
     import_in_memory(owner, history, Strategy::Complete).map(|(_, imported)| imported)
 }
 
-/// Reduces the history to the highest epochs and slots of each validator that it names.
+/// Keeps only the highest epochs and slots for each validator in the history.
 fn reduce_to_watermarks(owner: &Owner, history: &Interchange) -> Result<Interchange, slashing::Error> {
     let (ledger, _) = import_in_memory(owner, history, Strategy::Minimal)?;
     let mut marks = ledger.export();

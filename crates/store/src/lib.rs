@@ -1,7 +1,7 @@
 //! The data directory of a node: every file in it, and how it is written safely.
 //!
-//! The *ledger* is the slashing protection database, the *brake* is the halt after a slashing, and a *parcel* is an encrypted backup of a
-//! node's key shares that its peers store.
+//! The *ledger* is the slashing protection database. The *brake* halts signing after a slashing. A *parcel* is an encrypted backup of a
+//! node's key shares. The node's peers store the parcel.
 //!
 //! | subject | modules |
 //! |---|---|

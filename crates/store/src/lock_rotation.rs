@@ -58,16 +58,16 @@ pub struct NextLock {
     pub last_epoch: Option<Epoch>,
 }
 
-/// Moves a node from its present cluster lock to the next. All progress is stored in one directory, which holds the next lock until the
-/// node restarts with it.
+/// Moves a node from its present cluster lock to the next. One directory stores all progress. The next lock stays in that directory until
+/// the node restarts with the new lock.
 #[derive(Clone, Debug)]
 pub struct LockRotation {
     directory: PathBuf,
 }
 
 impl NodePaths {
-    /// Creates the paths for a node. `keystores` is the directory from which the node loads its key shares, or `None` if a validator client
-    /// signs instead.
+    /// Creates the paths for a node. `keystores` is the directory with the node's key shares. It is `None` if a validator client signs
+    /// instead of the node.
     ///
     /// Even with `None`, a cluster change writes new keystores. They then go into the default directory beside the lock.
     pub fn new(data: &DataDirectory, keystores: Option<&Path>) -> NodePaths {
@@ -75,8 +75,8 @@ impl NodePaths {
         NodePaths { data: data.clone(), keystores }
     }
 
-    /// Checks that the node will be able to replace its lock, ledger and keystores at a switch. Call this before a ceremony makes the old
-    /// key shares expire.
+    /// Checks that the node will be able to replace its lock, ledger and keystores when it switches to the next lock. Call this before a
+    /// ceremony makes the old key shares expire.
     ///
     /// The check writes files. It replaces the lock with an identical copy, and creates a trial file among the keystores.
     ///
@@ -101,8 +101,9 @@ impl NodePaths {
         if self.data.ledger().is_symlink() || is_mount_point(self.data.ledger()) {
             return Err(self.ledger_is_symlink_or_mount_point());
         }
-        // A rotation writes keystores at the top level, and the loader then ignores subdirectories. So the directory must already have
-        // Phalanx's own layout: files named `keystore-*` that state their public key.
+        // A lock rotation writes the new keystores at the top level of the directory. After that, the loader ignores subdirectories. So the
+        // directory must already have Phalanx's own layout: each keystore is at the top level, is named `keystore-*`, and states its public
+        // key.
         let has_phalanx_layout = |(path, public_key): (&Path, Option<PublicKeyBytes>)| {
             let has_usual_name =
                 path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"keystore-"));
@@ -154,8 +155,8 @@ impl LockRotation {
         self.directory.join(OUTPUT)
     }
 
-    /// Returns the path to which the operator can copy the new lock by hand. That is needed if this node has missed the end of the
-    /// ceremony.
+    /// Returns the path for a manual copy of the new cluster lock. The operator copies the lock there if this node has missed the end of
+    /// the ceremony.
     pub fn finished_lock(&self) -> PathBuf {
         self.directory.join(names::FINISHED_LOCK)
     }
@@ -232,7 +233,7 @@ impl LockRotation {
         self.directory.join(RECOVERED).exists()
     }
 
-    /// Deletes the next lock's directory, after the switch or after a ceremony that has produced no lock.
+    /// Deletes the next lock's directory. Call this after the switch to that lock, or after a ceremony that produced no lock.
     ///
     /// # Errors
     /// The directory cannot be deleted.
@@ -245,7 +246,8 @@ impl LockRotation {
         remove_directory(&renamed)
     }
 
-    /// Finishes deleting a change's directory after a crash. It might still hold a journal with key shares.
+    /// Finishes deleting the directory of a change, in case a crash interrupted the deletion. The directory might still hold a journal with
+    /// key shares.
     pub fn clear_leftovers(&self) {
         // If this fails, the next start tries again.
         let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
@@ -271,10 +273,10 @@ impl LockRotation {
         Ok(kept)
     }
 
-    /// Restores the next lock that was archived because the key shares of `present` seemed replaced. Call this when the operator declares
-    /// that the shares were not replaced after all. Returns whether a lock was restored.
+    /// Restores the next lock from the archive. It was archived because the key shares of `present` seemed to have been replaced. Call this
+    /// when the operator declares that they were not replaced after all. Returns whether a lock was restored.
     ///
-    /// The archived lock adds validators, and may have this node's only copy of their key shares.
+    /// The archived lock adds validators. The archive may hold this node's only copy of their key shares.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.
@@ -312,7 +314,7 @@ impl LockRotation {
         Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
     }
 
-    /// Reads the next lock, and verifies it with the checks that a starting node runs. Returns `None` if there is no next lock.
+    /// Reads the next lock, and runs the same checks on it as a node does at startup. Returns `None` if there is no next lock.
     ///
     /// The verification takes seconds for thousands of validators. A marker file records its success, so later calls are fast.
     ///
@@ -349,7 +351,7 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     former::archive_keystores(&paths.keystores, &shares, &archive_directory, last_epoch)
 }
 
-/// Returns the hash of the lock whose cluster this node has left, if it has left one.
+/// If this node has left a cluster, returns the hash of that cluster's lock.
 pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
     fs::read_to_string(data.path(names::LEFT)).ok()?.parse().ok()
 }
@@ -361,14 +363,14 @@ pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
 /// The file cannot be read.
 pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     let history = ledger_setup::read_history(history)?;
-    // For new key shares, the ceremony writes a placeholder attestation whose target is the old shares' last epoch. A ceremony that
-    // only adds validators writes no attestation.
+    // A ceremony that makes new key shares writes a placeholder attestation. The target of that attestation is the last epoch of the old
+    // shares. A ceremony that only adds validators writes no attestation.
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// The marker file that exists while no process has used the node's new key shares. The file also records the epoch after which these
-/// shares may sign.
+/// A marker file that exists until a process first uses the node's new key shares. The file also records the epoch after which these shares
+/// may sign.
 #[derive(Clone, Debug)]
 pub struct UnusedSharesMarker(PathBuf);
 
@@ -384,7 +386,8 @@ impl UnusedSharesMarker {
         UnusedSharesMarker(data.path(names::FIRST_EPOCH))
     }
 
-    /// Writes the marker which says that no process has used this lock's key shares yet. These shares take over after `last_old_epoch`.
+    /// Writes the marker file. The file means that no process has used this lock's key shares yet. These shares take over after
+    /// `last_old_epoch`.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -393,8 +396,8 @@ impl UnusedSharesMarker {
         replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
     }
 
-    /// Reads the marker that says the new key shares have never signed. Returns the new lock's hash and the old shares' last epoch. Returns
-    /// `None` if the file is missing or damaged.
+    /// Reads the file that marks the new key shares as never used for signing. Returns the new lock's hash and the old shares' last epoch.
+    /// Returns `None` if the file is missing or damaged.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
         let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
         let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;
@@ -424,7 +427,7 @@ fn archive(data: &DataDirectory, former: &Lock) -> Result<PathBuf, Error> {
     Ok(archive)
 }
 
-/// Whether the path is a mount point, as a single file in a container can be. Always false on other systems than Linux.
+/// Whether the path is a mount point. In a container, even a single file can be one. Always false except on Linux.
 fn is_mount_point(path: &Path) -> bool {
     let (Ok(path), Ok(mounts)) = (path.canonicalize(), fs::read_to_string("/proc/self/mountinfo")) else {
         return false;
@@ -434,7 +437,7 @@ fn is_mount_point(path: &Path) -> bool {
     mounts.lines().any(|mount| mount.split(' ').nth(4) == Some(&escaped))
 }
 
-/// Returns the public keys of a node's shares of a lock. A node that is no operator has none.
+/// Returns the public key shares that `lock` lists for `node`. The set is empty if the node is not one of the lock's operators.
 pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes> {
     let Ok(share) = lock.share_index(node) else { return BTreeSet::new() };
     let position = usize::from(share.number()) - 1;

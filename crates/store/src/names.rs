@@ -1,5 +1,5 @@
-//! The files in a node's data directory, and how each is treated by backups, by the sandbox, and by a switch to a new lock. Operators and
-//! earlier releases rely on the names, so they never change.
+//! Lists the files in a node's data directory. Each entry says how the file is treated by backups, by the sandbox, and by a switch to a new
+//! lock. Operators and earlier releases rely on the names, so they never change.
 //!
 //! Names that contain an amount or an index are not listed here. `cluster` makes the names of deposit files (`deposit-data-1eth.json`, or
 //! plain `deposit-data.json`). `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
@@ -54,17 +54,17 @@ table! {
     /// The settings with which the node last started.
     pub LAST_START = "last-start.toml":
         place: Lock, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Stays, access: Closed;
-    /// The directory for restored files that originally lay outside the data directory. Each of these files was configured with its own
-    /// command-line flag, and is named after that flag here.
+    /// The directory for restored files that originally lay outside the data directory. Each file is named after the command-line flag that
+    /// set its original path.
     pub NAMED_FILES = "named-files":
         place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
     /// The directory with the suggested changes of the cluster.
     pub CHANGES = "changes":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Removed, access: Parts;
-    /// The directory with the next lock and its keystores, until the node switches to them.
+    /// The directory that holds the next cluster lock and its keystores until the node switches to that lock.
     pub NEXT = ".phalanx.next":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 2), switch: Replaced, access: Closed;
-    /// The epoch at which the node's new key shares begin. The file exists until the node first starts with them.
+    /// The first epoch for the node's new key shares. The file exists until the node's first start with those shares.
     pub FIRST_EPOCH = "first-epoch.json":
         place: Ledger, shape: File, writer: Both, backup: Omitted, switch: Replaced, access: Delete;
     /// The addresses of the operators that are new to the cluster, or whose position in the lock has changed.
@@ -74,10 +74,10 @@ table! {
     /// The addresses that the node has learned from its connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The directory with former locks, their ledgers and, for a time, their keystores.
+    /// The directory with the former cluster locks and their ledgers. It also keeps their keystores for a time.
     pub FORMER_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
-    /// The operators' signed reports which prove that a lock of this node was replaced.
+    /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
     pub ENDS = "lock-ends.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write,
         damaged: "the node cannot tell former nodes that their key shares have ended";
@@ -90,10 +90,10 @@ table! {
     /// Marks that the node has verified its cluster lock.
     pub(crate) VERIFIED_LOCK = "verified-lock":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Brought, access: Write;
-    /// Marks that the node has run confined, and says whether it last did so as root.
+    /// This file exists if the node has run confined. It says whether the last confined run was as root.
     pub RAN_CONFINED = "ran-confined":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
-    /// Marks that the node has migrated from Charon, so that the ledger may still lack what Charon signed.
+    /// Marks that the node has migrated from Charon. The ledger may still lack some messages that Charon signed.
     pub AFTER_CHARON = "after-charon":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Delete;
     /// Exists while the doppelganger check runs. That check watches the chain for another client that signs with the validators' keys.
@@ -102,13 +102,14 @@ table! {
     /// Marks that the node was restored from a backup, and has yet to pass the rollback check or the doppelganger check.
     pub(crate) RESTORED = "restored":
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
-    /// The validators whose slashing has made the node halt signing. That halt is called the brake.
+    /// The slashed validators that have caused the node to halt signing. That halt is called the brake.
     pub BRAKE = "brake.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 4), switch: Stays, access: Write;
-    /// The validators whose slashing the operator has acknowledged, so that the node may sign again.
+    /// The validators whose slashing the operator has acknowledged. This acknowledgement lets the node sign again.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
         place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
-    /// A lock hash, and when the operator confirmed that the restored key shares have not expired.
+    /// The operator's confirmation that the restored key shares have not expired. The file holds a lock hash and the time of the
+    /// confirmation.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Delete;
     /// The public recovery keys of this node's backups.
@@ -128,7 +129,7 @@ table! {
     /// The hash of the cluster lock in the latest backup.
     pub(crate) LAST_BACKUP = "last-backup":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
-    /// One lock hash per line. A lock is listed if the latest backup has all of this node's key shares for it.
+    /// Lists cluster locks by hash, one per line. For each listed lock, the latest backup holds all of this node's key shares.
     pub(crate) BACKED_UP_SHARES = "backed-up-shares":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
     /// The watermarks of the peers' signatures that this node has seen.
@@ -146,14 +147,14 @@ table! {
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands do not tell who has exit files";
-    /// The secret key that decrypts the partial exit signatures which other operators send as files. Exists only if this operator has
+    /// The secret key for decrypting files with the other operators' partial exit signatures. The key exists only if this operator has
     /// requested such files. Only the command that combines the signatures reads this key.
     pub EXIT_FILES_KEY = "exit-files-key":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
-    /// The time until which the node accepts blocks that pay each former fee recipient.
+    /// For each former fee recipient, the end of its grace period. Until then, the node still accepts blocks that pay that recipient.
     pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may refuse blocks shortly after a change of fee recipients";
@@ -180,7 +181,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory of the deposits still to be made. Exists only once some deposits are done; the original files would repeat those.
+/// The directory of the deposits that still have to be made. It exists only after some deposits have been made, because submitting the
+/// original files would then repeat those deposits.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -188,25 +190,25 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 /// The working directory of `phalanx up`, used until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// The saved state of the operator who starts a new cluster and invites the others. The file holds the invitations and this operator's
-/// confirmations while the others join.
+/// The first operator's saved state while the others join a new cluster. The first operator starts the cluster and invites the others. The
+/// file holds the invitations and the first operator's confirmations.
 pub const FIRST_OPERATOR: &str = "first.json";
 
-/// The saved state of an invited operator, while it joins a new cluster. It has what the operator has learned and confirmed about that
-/// cluster.
+/// The state that an invited operator saves while joining a new cluster. The file holds what the operator has learned and confirmed about
+/// that cluster.
 pub const INVITED_OPERATOR: &str = "invited.json";
 
-/// The saved state of an operator that joins a running cluster. It has the suggestion to admit this operator, and whether this operator has
-/// confirmed that suggestion.
+/// The saved state of an operator that joins a running cluster. The file holds the suggestion to admit this operator. It also records
+/// whether this operator has confirmed the suggestion.
 pub const NEWCOMER: &str = "newcomer.json";
 
 /// A copy of the cluster lock, which a new operator keeps while joining a running cluster. This lock does not list the new operator yet.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
-/// The file to which the operator can copy the new lock by hand, if this node has missed the end of a ceremony.
+/// If this node has missed the end of a ceremony, the operator can copy the new lock to this file by hand.
 pub const FINISHED_LOCK: &str = "finished-lock.json";
 
-/// The invitation that the node serves to an operator who is about to join. The file is in the directory of suggestions.
+/// The invitation for a joining operator, who fetches it from this node. The file is in the directory of suggestions.
 pub const INVITATION: &str = "invitation.json";
 
 /// The inputs of a key ceremony that is not over.
@@ -215,7 +217,7 @@ pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 /// The journal of an unfinished ceremony that changes a cluster. The journal holds the ceremony's inputs.
 pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 
-/// The hash of the suggestion that is being carried out. The file is in the directory of the next lock.
+/// The file that holds the hash of the suggestion being carried out. It is in the directory of the next lock.
 pub const SUGGESTION: &str = "suggestion";
 
 /// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
@@ -235,7 +237,7 @@ pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 /// The last epoch in which former keystores could sign. The file lies beside these keystores.
 pub const LAST_EPOCH: &str = "last-epoch";
 
-/// The temporary file to which the peers' watermarks are written before the rename.
+/// The temporary file for the peers' watermarks. It is written first, and then renamed into place.
 pub const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 
 // Endings that are appended to another file's name.
@@ -249,5 +251,5 @@ pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 /// If the lock's directory is read-only, a declared signing history is stored at the ledger's path with this suffix.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
-/// The suffix that marks a declared signing history as imported into the ledger.
+/// The file of a declared signing history gets this suffix after its import into the ledger.
 pub(crate) const IMPORTED_SUFFIX: &str = ".imported";

@@ -5,7 +5,7 @@ use change::node_state::{Markers, NodeState};
 use crate::lock_rotation::{LockRotation, UnusedSharesMarker, left_lock};
 use crate::{DataDirectory, names};
 
-/// What every command tells the operator of a node that has left its cluster.
+/// The message that every command shows once this node has left its cluster.
 pub const HAS_LEFT: &str =
     "this operator has left the cluster, so its node does not run any more. Disable its service";
 
@@ -15,9 +15,9 @@ impl DataDirectory {
         let has = |name| self.path(name).exists();
         let lock_rotation = LockRotation::of(self);
         NodeState::of(Markers {
-            // If the operator has left the cluster, the hash of its last lock.
+            // The hash of the operator's last cluster lock, if the operator has left the cluster.
             left: left_lock(self),
-            // If no process has used the new key shares yet: the hash of their lock, and the last epoch of the old shares.
+            // Set only while no process has used the new key shares. Holds the hash of their lock, and the last epoch of the old shares.
             unused: UnusedSharesMarker::of(self).read(),
             is_restored: has(names::RESTORED),
             is_after_charon: has(names::AFTER_CHARON),

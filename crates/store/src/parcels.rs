@@ -25,7 +25,7 @@ pub struct ParcelStore {
 /// # Errors
 /// The file cannot be read, or is damaged.
 pub fn read(path: &Path) -> Result<Parcel, Error> {
-    // The limit is four times a parcel's size, because the file may have been saved in a wider text encoding.
+    // The file may have been saved in a wider text encoding, so allow four times a parcel's maximum size.
     let json = cluster_files::read(
         "parcel",
         path,
@@ -60,7 +60,8 @@ impl ParcelStore {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
 
-    /// Reads the parcel of `node` for this lock. A parcel that can no longer be read is forgotten, so that its operator sends it again.
+    /// Reads the parcel of `node` for this lock. If the file is unreadable, the store forgets the parcel, so that its operator sends it
+    /// again.
     pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
         let (path, _) =
             self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;
@@ -72,7 +73,7 @@ impl ParcelStore {
         Some(parcel)
     }
 
-    /// Stores the parcel of the operator at this position, replacing that operator's earlier parcel of the same lock.
+    /// Stores an operator's parcel. Replaces that operator's earlier parcel for the same cluster lock.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -88,7 +89,7 @@ impl ParcelStore {
         Ok(())
     }
 
-    /// Deletes the parcels that a node with the `present` and `next` locks no longer has to keep.
+    /// Deletes the parcels that this node no longer has to keep. `present` and `next` are the node's cluster locks.
     pub fn sweep(&mut self, present: &LockSummary, next: Option<&LockSummary>) {
         let all = self.all();
         for (path, _) in self.labels.extract_if(.., |_, label| !label.is_kept(&all, present, next)) {

@@ -1,7 +1,7 @@
-//! The watermarks of the peers' signatures that this node has seen, stored for the next start.
+//! Stores watermarks for the node's next start. They show the highest signatures that this node has seen from each peer.
 //!
-//! Peers need these watermarks to detect that their own ledger is an old copy. Losing the file does not harm this node, so it is written
-//! outside the signing path and without a sync.
+//! A peer needs these watermarks to detect whether its ledger is an old copy. This node itself is not harmed if the file is lost. So the
+//! file is written outside the signing path, and is not synced.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -32,15 +32,16 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// When the node began its unbroken recording of its peers' signatures, in nanoseconds since genesis. Missing in files from earlier
-    /// releases.
+    /// The node has recorded its peers' signatures without a gap since this time, in nanoseconds since genesis. Missing in files from
+    /// earlier releases.
     #[serde(default)]
     since_ns: i64,
     /// When the file was written, in nanoseconds since genesis. Peers' signatures are recorded up to this time. Absent in files of earlier
     /// releases.
     #[serde(default)]
     until_ns: i64,
-    /// For each peer, the time since which its messages have arrived at this node without a gap. Earlier releases lack this field.
+    /// The start of each peer's current link to this node. Since then, the peer's messages have arrived without a gap. Earlier releases
+    /// lack this field.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }
@@ -63,13 +64,13 @@ struct Mark {
 }
 
 impl WatermarkFile {
-    /// Returns the file of watermarks in this data directory, for the lock with this hash.
+    /// Returns the watermark file in `data` for the cluster lock `lock_hash`.
     pub fn of(data: &DataDirectory, lock_hash: Root) -> WatermarkFile {
         WatermarkFile { path: data.path(names::PEER_WATERMARKS), lock_hash }
     }
 
-    /// Rewrites the peers' watermarks for the next lock, in which the operators may have other positions. The watermarks of operators that
-    /// have left are dropped. Does nothing unless the file belongs to the former lock.
+    /// Converts the file of peer watermarks to the next lock. That lock may list the operators in different positions. The watermarks of
+    /// operators that have left are dropped. Does nothing unless the file belongs to the former lock.
     pub(crate) fn carry_over(data: &DataDirectory, former: &cluster::Lock, next: &cluster::Lock) {
         let file = WatermarkFile::of(data, former.lock_hash);
         let Ok(content) = file.read() else { return };
@@ -154,8 +155,8 @@ impl WatermarkFile {
         }
     }
 
-    /// Starts a task that writes each new value of the channel to the file, until the channel closes. The task moves the value out of the
-    /// channel to free its memory, because the watermarks of a large cluster take megabytes.
+    /// Starts a task that writes each new value of the channel to the file, until the channel closes. The watermarks of a large cluster
+    /// take megabytes. To free that memory, the task moves each value out of the channel.
     pub fn store_latest(self, mut latest: watch::Receiver<Mutex<PeerMemory>>) -> JoinHandle<()> {
         tokio::spawn(async move {
             let mut has_warned = false;

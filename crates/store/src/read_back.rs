@@ -1,4 +1,4 @@
-//! Tests that the partial signatures which a node stores come back after a restart, for every kind of duty that is stored.
+//! Tests that a node can read its stored partial signatures back after a restart. The tests cover every kind of duty that is stored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ fn key(validator: u8) -> GroupKey {
     GroupKey(PublicKeyBytes([validator; 48]))
 }
 
-/// Makes up one node's partial signatures of a duty, for two validators. The signatures are not valid.
+/// Creates one node's dummy partial signatures for a duty, for two validators. The signatures are not valid.
 fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
     let share = ShareIndex::new(peer + 1).expect("not zero");
     let partial = |validator: u8| {
@@ -42,7 +42,7 @@ fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) 
     PartialSet { duty, partials: [1, 2].map(partial).into() }
 }
 
-/// Makes up one node's partial selection proofs for a duty. The list is empty if this kind of duty has no selection proofs.
+/// Creates sample partial selection proofs for one node and one duty. The list is empty if this kind of duty has no selection proofs.
 fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     let slot = duty.slot;
     match duty.kind {
@@ -111,8 +111,8 @@ fn stored_selection_proofs_survive_restarts_until_their_epoch_is_over() {
     let codec = Codec::new(vec![node; 4], Arc::new(spec()));
     let mut stored: Vec<(PeerIndex, PartialSet)> = Vec::new();
     let first_and_last_peer = [0, 3];
-    // Each run of the node: (current epoch, slots to store proofs for). An epoch has 8 slots. The second run adds to the files of the first
-    // run.
+    // Each tuple is one run of the node: the current epoch, and the slots whose proofs are stored. An epoch has 8 slots. The second run
+    // adds to the files of the first run.
     let runs = [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])];
     for (now, slots) in runs {
         let now = Epoch(now);

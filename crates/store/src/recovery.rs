@@ -11,7 +11,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The maximum size of the files that this module reads.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the public recovery keys of the node's backups. A missing or damaged file gives no keys, so the node asks for a new backup.
+/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then asks for a new
+/// backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
@@ -25,14 +26,14 @@ pub fn write_keys(data: &DataDirectory, keys: &RecoveryKeys) -> Result<(), Error
     directory::replace_file(&data.path(names::RECOVERY_KEYS), &keys.to_json(), 0o644)
 }
 
-/// Records that this lock's key shares take over the signing after `last_old_epoch`.
+/// Records that the key shares of `lock` start signing after `last_old_epoch`.
 pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoch) -> Result<(), Error> {
     let note = format!("{} {last_old_epoch}\n", lock.shares_hash());
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the [`Generation`] of `lock`. Generations are ordered by the epoch at which their shares took over, which is read from
-/// `SHARES_BEGIN`.
+/// Returns the [`Generation`] of `lock`. Generations are ordered by the epoch at which their key shares took over. That epoch is read from
+/// the file `SHARES_BEGIN`.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)
@@ -40,7 +41,7 @@ pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
 
 /// Like [`generation`], but takes the content of the file [`names::SHARES_BEGIN`] instead of reading it.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
-    // Format: `<shares hash> <last epoch of the previous shares>`. The epoch counts only if the hash is that of `lock`'s shares.
+    // Format: `<shares hash> <last epoch of the previous shares>`. The epoch is ignored unless the hash matches the shares in `lock`.
     let text = String::from_utf8_lossy(content);
     let after_hash = text.strip_prefix(&lock.shares_hash().to_string());
     let last_old_epoch = after_hash.and_then(|number| number.trim().parse().ok());

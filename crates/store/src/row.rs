@@ -7,7 +7,7 @@ pub struct Row {
     pub name: &'static str,
     /// The directory that contains the file.
     pub place: Place,
-    /// Whether the name is that of a file or of a directory.
+    /// Whether `name` refers to a file or a directory.
     pub shape: Shape,
     /// Who writes the file.
     pub writer: Writer,
@@ -17,8 +17,8 @@ pub struct Row {
     pub switch: Switch,
     /// What a confined node may do with the file.
     pub access: Access,
-    /// What the node loses if this JSON file is damaged. `phalanx check` and backups print this text when they find such damage. An empty
-    /// text means that the file is not checked.
+    /// Describes what the node loses if this JSON file is damaged. `phalanx check` and backups print this text when they find damage. If
+    /// the text is empty, the file is not checked.
     pub loss: &'static str,
 }
 
@@ -45,7 +45,7 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// Written by the set-up, a restore or the operator. The node needs write access only to switch locks.
+    /// Written by the set-up, a restore or the operator. The node needs write access only when it switches to a new cluster lock.
     SetUp,
     /// The node.
     Node,
@@ -55,30 +55,30 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. A variant's field is the backup format version that added the file.
+/// What a backup and a restore do with a file. A variant's field says since which version the backup format includes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
     Omitted,
     /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
     Copied(u64),
-    /// The backup builds its entry for this file with dedicated code, instead of copying the file. The number is the first version of the
-    /// backup format that includes the file.
+    /// The file is not copied. Dedicated code builds its entry in the backup. The number is the first version of the backup format that
+    /// includes the file.
     Built(u64),
     /// The file is not in the backup. A restore writes a fresh file.
     Rebuilt,
 }
 
-/// What the switch to the next lock does with a file.
+/// What happens to a file when the node switches to the next lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
     /// The file stays as it is.
     Stays,
-    /// If the next lock's directory has a file of this name, the switch moves that file into the node's directory.
+    /// The switch moves the file from the next lock's directory into the node's directory, if the file exists.
     Brought,
     /// The file is deleted.
     Removed,
-    /// A dedicated step of `LockRotation::switch` replaces or creates the file, if the change of the cluster requires that.
+    /// If the cluster change requires it, `LockRotation::switch` replaces or creates the file in a dedicated step.
     Replaced,
 }
 

@@ -28,20 +28,20 @@ use crate::names;
 /// The maximum size of a file of proofs. There is one file for each peer and epoch, and 10,000 validators take 4 MB.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// The most sets of proofs that may be queued for the disk. Further sets are dropped.
+/// At most this many sets of proofs may wait to be written to disk. Further sets are dropped.
 const MAX_QUEUED_SETS: usize = 1_024;
 
-/// The most bytes that the queued sets may have in total.
+/// The maximum total size of the queued sets, in bytes.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 
-/// For how many epochs after the current epoch the engine accepts selection proofs.
+/// The engine accepts selection proofs up to this many epochs after the current epoch.
 const EPOCHS_AHEAD: u64 = 2;
 
 fn has_selections(set: &PartialSet) -> bool {
     matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution)
 }
 
-/// Whether a node that restarts in the epoch `now` could use selection proofs for `epoch`.
+/// Whether selection proofs for `epoch` could be useful after a restart in the epoch `now`.
 fn is_current(epoch: Epoch, now: Epoch) -> bool {
     epoch.0.checked_sub(now.0).is_some_and(|ahead| ahead <= EPOCHS_AHEAD)
 }
@@ -52,7 +52,7 @@ struct Entry {
     bytes: Vec<u8>,
     /// The epoch by the node's clock.
     now: Epoch,
-    /// This entry's share of the queue's byte budget, released on drop.
+    /// The bytes that this entry has reserved from the queue's memory limit. Dropping the entry releases them.
     reservation: OwnedSemaphorePermit,
 }
 
@@ -82,7 +82,8 @@ impl SelectionStore {
         (SelectionStore { sender, queue_budget: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)) }, sets)
     }
 
-    /// Queues a set of partial signatures for the disk, if it has selection proofs for the current or a coming epoch.
+    /// Queues a set of partial signatures to be written to disk. The set is ignored unless it has selection proofs for the current or a
+    /// coming epoch.
     pub fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
         let epoch = spec.epoch_of(set.duty.slot);
         if !has_selections(set) || !is_current(epoch, now) {
@@ -134,16 +135,16 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Appends each queued set of proofs to its file, as one line, until the store is dropped. Stops writing to a file at the first line that
-/// would exceed `MAX_BYTES`.
+/// Appends each queued set of proofs to its file as one line. Runs until the store is dropped. Once a line would take a file beyond
+/// `MAX_BYTES`, nothing more is written to that file.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
-    // The `u64` counts the bytes of all lines, written or skipped.
+    // The `u64` is the total size of the file's lines in bytes. It includes the lines that were skipped because of the size limit.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();
     while let Ok(Entry { file: name, bytes, now: current_epoch, reservation }) = receiver.recv() {
         if !open_files.contains_key(&name) {
             let Some(file_and_size) = open_for_append(directory, &name) else { continue };
             open_files.insert(name.clone(), file_and_size);
-            // The files of past epochs are deleted only when a file is opened, so that the directory is not scanned for every line.
+            // Delete the files of past epochs. Doing this only after opening a file avoids a directory scan for every line.
             let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < current_epoch);
             for path in files(directory).iter().filter(|path| is_past(path)) {
                 let _ = fs::remove_file(path);

@@ -1,8 +1,8 @@
 //! Decodes many public keys at once.
 //!
-//! The subgroup check is the slowest part of decoding a point. For many points, it is enough to check the sums of 64 random subsets. A
-//! point outside the subgroup is in each subset with probability one half. A subset's sum cannot be in the subgroup both with and without
-//! that point, so all 64 checks miss the point with probability at most 2⁻⁶⁴.
+//! The subgroup check is the slowest part of decoding a point. For many points, it is enough to check the sums of 64 random subsets.
+//! Suppose one point is outside the subgroup. Each subset includes that point with probability one half. The subset's sum must fail the
+//! check either with that point or without it. So all 64 checks miss the point with probability at most 2⁻⁶⁴.
 
 use blst::{BLST_ERROR, MultiPoint, blst_p1_affine, min_pk};
 
@@ -14,10 +14,11 @@ use crate::{Defect, Error, PublicKey};
 /// The number of keys at which the batched subgroup check becomes faster than checking each key.
 const MIN_KEYS_FOR_BATCHED_CHECK: usize = 100;
 
-/// Decodes many keys faster than [`PublicKey::from_bytes`] decodes each. The results are in the order of the keys.
+/// Decodes many keys at once, which is faster than calling [`PublicKey::from_bytes`] for each key. The results are in the order of the
+/// keys.
 ///
-/// `seed` must be fresh cryptographic randomness for every call. An attacker who can predict the seed can get points outside the subgroup
-/// accepted.
+/// `seed` must be fresh cryptographic randomness for every call. If the seed is predictable, an attacker can make this function accept
+/// points outside the subgroup.
 pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, Error>> {
     let points: Vec<_> = keys.iter().map(|key| min_pk::PublicKey::uncompress(key)).collect();
     let on_curve: Vec<blst_p1_affine> = points.iter().flatten().map(|point| (*point).into()).collect();
@@ -49,7 +50,8 @@ pub(super) fn are_all_nonzero_in_subgroup(
     !points.contains(&blst_p1_affine::default()) && are_in_subgroup(points, coefficients)
 }
 
-/// Whether all points are in the subgroup, tested on the sums of 64 random subsets. The points must be on the curve.
+/// Whether all points are in the subgroup. The function picks 64 random subsets of the points, and checks the sum of each subset. The
+/// points must be on the curve.
 fn are_in_subgroup(points: &[blst_p1_affine], coefficients: &mut Coefficients) -> bool {
     let coefficients = coefficients.take(points.len());
     // Bit i of a point's mask says whether the point is in subset i.

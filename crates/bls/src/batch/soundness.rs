@@ -89,8 +89,8 @@ enum Wrong {
     Pair,
     /// Three signatures get errors that cancel out.
     Triple,
-    /// A multiple of one point is added to one signature, and a multiple of the same point is subtracted from another signature. Each
-    /// factor is a random number from 1 to 4.
+    /// One signature gets the error a·P, and another gets the error −b·P, for the same point P. The factors a and b are random numbers from
+    /// 1 to 4.
     WeightedPair,
 }
 

@@ -22,7 +22,7 @@ const MAX_VERIFIED_SINGLY: usize = 8;
 /// The number of signatures at which the batched subgroup check becomes faster than checking each signature.
 const MIN_FOR_BATCHED_SUBGROUP_CHECK: usize = 40;
 
-/// The maximum number of terms per sum for which `public_multiples::sums` is faster than blst's multi-scalar multiplication.
+/// Up to this many terms per sum, `public_multiples::sums` is faster than blst's multi-scalar multiplication.
 const MAX_TERMS_OF_SHORT_SUM: usize = 4;
 
 /// One signature to verify, with its key and message.
@@ -78,8 +78,8 @@ impl<'a> Verifier<'a> {
         HashedMessage(self.hashes[message_number])
     }
 
-    /// Whether all entries' signatures are valid. A single pairing check for all entries needs random coefficients. A verifier without a
-    /// source of such coefficients checks each entry separately.
+    /// Whether the signatures of all entries are valid. Checking all entries at once needs random coefficients. If the verifier has no
+    /// source of such coefficients, it checks each entry separately.
     pub(crate) fn all_hold(&mut self, entries: &[Entry]) -> bool {
         match (entries, &mut self.coefficients) {
             ([], _) => true,
@@ -190,7 +190,8 @@ impl<'a> Verifier<'a> {
         self.verify_mixture(&signature_sum, entries, coefficients, bits)
     }
 
-    /// Runs the batch's pairing check. `mixture` is the sum of the entries' signatures, each multiplied by its scalar of `bits` bits.
+    /// Runs the batch's pairing check. `mixture` is the weighted sum of the entries' signatures. The weights are in `scalars`, and `bits`
+    /// is the bit length of each weight.
     fn verify_mixture(&self, mixture: &blst_p2, entries: &[Entry], scalars: &[u8], bits: usize) -> bool {
         let signature: blst_p2_affine = min_pk::AggregateSignature::from(*mixture).to_signature().into();
         let terms = || entries.iter().zip(scalars.chunks_exact(bits.div_ceil(8)));

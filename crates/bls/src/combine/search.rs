@@ -25,18 +25,19 @@ use crate::signature::is_identity;
 type Location = (usize, usize);
 
 impl Combination<'_> {
-    /// Finds the invalid partial signatures of the `failed` tasks, and combines the valid partial signatures where enough remain.
+    /// Finds the invalid partial signatures in each of the `failed` tasks. Then combines the task's valid partial signatures, if there are
+    /// enough.
     pub(super) fn search(&mut self, failed: &[usize]) {
         // Verify each share's signatures in one batch. If the batch passes, they all count as *good*. If it fails, they all become
         // *suspects*, although some of them may be valid.
         self.verify_share_by_share(failed);
 
-        // Verify the suspect signatures of each task that cannot reach the threshold without them.
+        // Some tasks have too few good signatures to reach the threshold. Verify the suspects of those tasks.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 
-        // A task with a combined signature has enough good partial signatures to interpolate the others. So check each remaining one
-        // against its interpolated value, which is cheaper than a pairing.
+        // If a task has a combined signature, its good partial signatures determine all the others by interpolation. So compare each
+        // suspect partial signature with its interpolated value. That is cheaper than a pairing.
         let mut unsettled = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];

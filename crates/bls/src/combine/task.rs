@@ -40,7 +40,7 @@ impl<'a> Task<'a> {
         message_number: usize,
         partials: &'a [PartialSignature],
     ) -> Task<'a> {
-        // A partial signature is bad from the start if its share number has no public key.
+        // If a share number has no public key, mark its partial signature as bad right away.
         let statuses = partials
             .iter()
             .map(|partial| match share_key(shares, partial.share()) {
@@ -73,8 +73,8 @@ impl<'a> Task<'a> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }
 
-    /// Marks each suspect as good or bad, without a pairing. Needs `threshold` good partial signatures, from which the valid signature of
-    /// every other share can be interpolated.
+    /// Marks each suspect as good or bad, without a pairing. Needs `threshold` good partial signatures. Interpolating them gives the valid
+    /// signature of every other share.
     pub(super) fn judge_suspects(&mut self, threshold: usize) {
         let mut good_shares = self.shares_with(PartialStatus::Good);
         good_shares.truncate(threshold);
@@ -118,7 +118,8 @@ impl<'a> Task<'a> {
         shares
     }
 
-    /// Returns each share's first partial signature with `status`, as a curve point. Panics if a share has no such signature.
+    /// Returns one curve point per share: the share's first partial signature that has this `status`. Panics if a share has no such
+    /// signature.
     fn points(&self, shares: &[ShareIndex], status: PartialStatus) -> Vec<blst_p2_affine> {
         let mut points: Vec<blst_p2_affine> = Vec::new();
         for share in shares {

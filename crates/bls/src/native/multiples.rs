@@ -22,7 +22,7 @@ const MAX_MAGNITUDE: usize = 1 << (WIDTH - 1);
 /// The number of digit positions in a secret. 255 bits make 51 digits of 5 bits each, and a carry needs one more digit.
 const PLACES: usize = 52;
 
-/// Returns the generator times the secret, which is the secret's public key. Runs in constant time.
+/// Multiplies the generator by `secret`. The result is the secret's public key. Runs in constant time.
 pub(crate) fn of_generator(secret: &blst_scalar) -> blst_p1 {
     static MULTIPLES: LazyLock<Multiples<G1>> = LazyLock::new(|| Multiples::new(&generator()));
     MULTIPLES.times(secret)
@@ -77,12 +77,14 @@ impl Multiples<G2> {
         let mut sums = vec![blst_p2_affine::default(); secrets.len()];
         let mut terms = sums.clone();
         let mut inverses = vec![blst_fp2::default(); secrets.len()];
-        // The bitwise OR of each secret's digits so far. While this value is zero, the secret's sum is the identity.
+        // For each secret, the bitwise OR of the digits that were processed so far. While this value is zero, the sum for that secret is
+        // still the identity.
         let mut digits_or = Zeroizing::new(vec![0_i8; secrets.len()]);
         for place in 0..PLACES - 1 {
             for (index, digits) in digit_lists.iter().enumerate() {
                 terms[index] = table_entry(place, digits[place]);
-                // The divisor term.x − sum.x is zero only if both points are the identity. A dummy sum avoids that zero.
+                // The divisor term.x − sum.x is zero only if both points are the identity. In that case, use a dummy point as the sum, to
+                // avoid dividing by zero.
                 let are_both_identities = digits_or[index].ct_eq(&0) & digits[place].ct_eq(&0);
                 let mut sum_or_dummy = sums[index];
                 G2::assign_if(are_both_identities, &mut sum_or_dummy, &self.0[0]);

@@ -36,8 +36,8 @@ pub(crate) trait Curve {
     fn to_affine(points: &[Self::Projective]) -> Vec<Self::Affine>;
     /// Multiplies a point by a scalar in constant time. The result is correct only for points in the subgroup.
     fn multiply(point: &Self::Projective, factor: &Scalar) -> Self::Projective;
-    /// Returns the sum Σ scalarᵢ·pointᵢ. `points` must not be empty. `scalars` holds the little-endian scalars of `bits` bits, each padded
-    /// to whole bytes.
+    /// Returns the sum Σ scalarᵢ·pointᵢ. `points` must not be empty. Each scalar in `scalars` is little-endian, `bits` bits long, and
+    /// padded to whole bytes.
     fn sum_of_products(points: &[Self::Affine], scalars: &[u8], bits: usize) -> Self::Projective;
     fn is_identity(point: &Self::Projective) -> bool;
     /// Whether a point on the curve is in the prime order subgroup. The identity counts as a member.
@@ -208,7 +208,7 @@ fn divide_by_three(point: &blst_p2) -> blst_p2 {
 fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
     let shifted = |start: &blst_p2, bits: u32| (0..bits).fold(*start, |multiple, _| G2::double(&multiple));
-    // Each variable is named for its multiple of the point in hexadecimal: `x05` is 0x05·point.
+    // Each variable holds a multiple of `point`. Its name gives the factor in hexadecimal: `x05` is 0x05·point.
     let x05 = sum(&shifted(point, 2), point);
     let x0a = shifted(&x05, 1);
     let x14 = shifted(&x0a, 1);

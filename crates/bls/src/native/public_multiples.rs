@@ -12,12 +12,13 @@ use super::points::{Curve, G1, Z, generator};
 
 /// The number of digit positions (*places*) in each half of a factor. A half has 128 bits, and a carry needs one more place.
 const PLACES: usize = 129;
-/// How many sums have their tables precomputed together. The limit keeps the tables within the processor's cache.
+/// How many sums are computed in one chunk. Each chunk precomputes tables for its points, and these tables should fit in the processor's
+/// cache.
 const SUMS_PER_CHUNK: usize = 32;
 
 /// A factor in windowed non-adjacent form (wNAF), with the lowest digit first.
 ///
-/// Each digit is zero, or odd with an absolute value below 2^(width−1). At least `width − 1` zeros follow each non-zero digit.
+/// Each non-zero digit is odd, and its absolute value is below 2^(width−1). At least `width − 1` zeros follow each non-zero digit.
 type Digits = [i8; PLACES];
 
 /// Computes Σ factorᵢ·pointᵢ for each list of terms. The window width is tuned for factors of about 64 bits.
@@ -102,7 +103,8 @@ fn odd_multiples<C: Curve>(points: &[C::Affine], width: usize) -> Vec<C::Affine>
     C::to_affine(&multiples)
 }
 
-/// Computes Σ factorᵢ·pointᵢ by double-and-add. Each term holds a point's table of odd multiples, and its factor's wNAF digits.
+/// Computes Σ factorᵢ·pointᵢ by double-and-add. Each term holds two things: the odd multiples of the point, and the wNAF digits of the
+/// factor.
 fn add_up<C: Curve>(terms: &[(&[C::Affine], Digits)]) -> C::Projective {
     let has_nonzero_digit = |place: &usize| terms.iter().any(|(_, digits)| digits[*place] != 0);
     let mut sum = C::Projective::default();

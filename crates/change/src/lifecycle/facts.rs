@@ -1,4 +1,4 @@
-//! The inputs of a step of the node lifecycle: the node's locks, its data directory, and its peers' reports.
+//! The inputs to each lifecycle step: the node's cluster locks, its data directory, and the reports from its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,15 +19,15 @@ pub struct Facts<'a> {
     pub unix_s: u64,
     /// What the node's directory held at the last reading.
     pub disk: &'a Disk,
-    /// Proofs that this node's locks were replaced, including those not yet on disk.
+    /// Proofs that this node's locks were replaced. Includes proofs that are not yet on disk.
     pub ends: &'a Ends,
     /// All operators of the present lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.
     pub is_idle: bool,
-    /// The validators that the engine has seen slashed. The engine halts signing because of them.
+    /// The slashed validators that the engine knows of. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
-    /// Set if this operator is being removed: the last epoch in which its key shares sign.
+    /// The last epoch in which this operator's key shares sign. `None` unless the operator is being removed.
     pub leaves_after: Option<Epoch>,
 }
 
@@ -70,7 +70,7 @@ pub struct StoredBrake {
 pub struct Disk {
     /// The node state, as the marker files show it.
     pub node_state: NodeState,
-    /// The lock that waits for the switch. `None` if there is no such lock, or if it cannot be read.
+    /// The cluster lock to which the node will switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
     /// The epoch after which the slashing ledger refuses to sign, if the ledger has stored such a limit.
     pub promised: Option<Epoch>,
@@ -84,7 +84,7 @@ pub struct Disk {
     pub former: Vec<Option<Epoch>>,
     /// The public keys of the node's backups.
     pub recovery_keys: RecoveryKeys,
-    /// Whether the node has the recovery secret of the backup that it was restored from.
+    /// Whether the node was restored from a backup and has that backup's recovery secret.
     pub has_secret: bool,
     /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
@@ -92,13 +92,13 @@ pub struct Disk {
     pub parcels: Vec<Label>,
     /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
     pub has_parcel_at_peer: bool,
-    /// The pending exits that the present key shares have signed, and that the next lock's shares have yet to sign.
+    /// The pending exits that must be signed again with the next lock's key shares. So far, only the present shares have signed them.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The brake's files, or `None` if one of them cannot be read.
     pub brake: Option<StoredBrake>,
 }
 
-/// What this node knows about an operator's node. Most fields are that node's own unverified reports.
+/// What we know about an operator's node. Most fields are reported by that node itself, and are not verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operator {
     /// Whether the operator's node is connected to the local node.
@@ -112,7 +112,8 @@ pub struct Operator {
     pub lock: Option<Root>,
     /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the ledger of the operator's node has stored an epoch after which its key shares sign nothing.
+    /// Whether the operator's node has promised to stop signing with its key shares after a certain epoch. The node's ledger stores the
+    /// promise.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,

@@ -1,19 +1,21 @@
-//! What a node concludes from the cluster locks that its peers run: whether restored key shares are still valid
-//! (docs/protocol/rollback-check.md), when former shares may be deleted, and when a differing lock is a problem (docs/protocol/changes.md).
+//! A node draws three conclusions from the cluster locks of its peers. It decides whether restored key shares are still valid
+//! (docs/protocol/rollback-check.md). It also decides when former shares may be deleted, and when a peer's different lock is a problem
+//! (docs/protocol/changes.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::Epoch;
 use qbft::PeerIndex;
 
-/// How many seconds an operator's confirmation of restored key shares stays valid. It expires because the cluster may change later.
+/// An operator's confirmation of restored key shares expires after this many seconds, because the cluster may have changed by then.
 pub const CONFIRMATION_S: u64 = 86_400;
 
 /// The minimum number of epochs for which former key shares are kept. This gives operators about a day to notice problems with the new
 /// shares.
 pub const KEPT_EPOCHS: u64 = 256;
 
-/// For how many slots two nodes may run different locks without a warning. Nodes do not restart at the same moment, and reports take time.
+/// The number of slots for which two nodes may use different cluster locks without a warning. Nodes do not restart at the same moment, and
+/// reports take time.
 const RESTART_SLOTS: u64 = 2;
 
 /// The lock that a peer reports, compared with this node's lock.
@@ -28,7 +30,7 @@ pub enum PeerLock {
     Other,
     /// A lock with key shares that this node has had before. The peer is behind.
     FormerShares,
-    /// A lock with key shares that this node has never had. These shares may have replaced this node's shares.
+    /// The peer's lock has key shares that this node has never had. They may have replaced this node's shares.
     OtherShares,
 }
 
@@ -46,16 +48,17 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether this node and the peer have run different locks for longer than their restarts can explain. If so, one of them has missed a
-    /// change, so it lacks the new key shares and receives no suggestions.
+    /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two nodes
+    /// has missed a change. That node lacks the new key shares and receives no suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
         }
-        // A switch is pending if either node is about to switch to the other's lock. Older releases do not report their next lock; assume
-        // that they will switch.
+        // A switch is pending if either node is about to switch to the other's lock. A peer on an older release does not report its next
+        // lock, so assume that it will switch to ours.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
-        // `Other`: the peer runs a different lock, with no sign of new key shares. So the locks probably differ only by added validators.
+        // `Other` means that the peer runs a different lock, and nothing suggests new key shares. So one of the locks probably just has
+        // more validators.
         let probably_only_adds_validators = self.lock == PeerLock::Other;
         let allowed_slots = if probably_only_adds_validators && is_switch_pending {
             // After validators are added, the nodes restart in turns, which takes several epochs.
@@ -67,12 +70,12 @@ impl Comparison {
     }
 }
 
-/// Whether the cluster still uses a restored node's key shares, or has replaced them. The doppelganger check is not enough: it misses newer
-/// shares whose nodes are down.
+/// Whether the key shares of a restored node are still in use, or the cluster has replaced them. The doppelganger check alone cannot tell,
+/// because the nodes with newer shares might be offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// The shares are valid. Either this node's operator has confirmed that, or all other operators run this lock and know of no last epoch
-    /// for its shares.
+    /// The cluster still uses these key shares. Either this node's operator has confirmed the shares, or all other operators have. Another
+    /// operator confirms them by running this lock without knowing a last epoch for the shares.
     ///
     /// In any other state, an epoch without attestations proves nothing: nodes with newer shares might just be offline.
     Confirmed,
@@ -83,13 +86,14 @@ pub enum RestoredShares {
 }
 
 impl RestoredShares {
-    /// Decides whether restored key shares are still the cluster's. `peers` tells which lock each other operator runs. `confirmed_at` is
-    /// when this node's operator confirmed the shares. Times are Unix seconds.
+    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` tells which lock each other operator
+    /// runs. `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
     ///
     /// The shares count as current if the operator has confirmed them, or if all peers run this node's lock. A threshold of peers is not
     /// enough, because a group of outdated nodes could be cut off from the rest.
     ///
-    /// Peers in `peers_with_last_epoch` do not count: their shares expire, so newer ones might exist.
+    /// The peers in `peers_with_last_epoch` have key shares that expire, so newer shares might exist. Such a peer never confirms the
+    /// restored shares.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -119,12 +123,12 @@ impl RestoredShares {
     }
 }
 
-/// Whether one operator's key shares for the present lock work and are backed up.
+/// What this node knows about one operator's key shares for the present lock: whether they work, and whether they are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
     /// The lock that the operator's node runs.
     pub(super) lock: PeerLock,
-    /// Whether the node reports a backup with all its shares of that lock.
+    /// Whether the node reports that all its key shares for `lock` are backed up.
     pub(super) has_backup: bool,
     /// Whether the node reports that it cannot do its duties.
     pub(super) is_unable: bool,
@@ -132,7 +136,7 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// The evidence that is still missing from an operator, before the former key shares may be deleted.
+/// What an operator must still prove before the former key shares may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node has not shown that it runs the present lock.
@@ -146,17 +150,18 @@ pub enum Lack {
 /// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Keep the old shares: some operators have not shown that their new shares work and are backed up. Maps each missing proof to the
-    /// operators that lack it.
+    /// Keep the old key shares. Some operators have yet to prove that their new shares can sign and have a backup. Maps each missing proof
+    /// to the operators that lack it.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
     /// Keep the old shares until this epoch begins.
     WaitUntil(Epoch),
-    /// Delete the old shares: all operators' new shares work and are backed up.
+    /// Delete the old key shares. Every operator's new shares are working and have a backup.
     Delete,
 }
 
 impl Holder {
-    /// Returns what this holder still lacks before the old shares can be deleted: the present lock, a backup, or the ability to sign.
+    /// Before the old key shares can be deleted, this holder needs the present lock, a backup, and the ability to sign. Returns the first
+    /// of these that is missing.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);

@@ -11,8 +11,8 @@ use crate::node_state::Phase;
 
 /// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
 ///
-/// A ceremony sets the expiry [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds. So the warning comes when a ceremony has
-/// taken about two epochs.
+/// A ceremony schedules the old shares to expire [`dkg::NOTICE_EPOCHS`] epochs later. It normally finishes within seconds. So the warning
+/// comes when a ceremony has taken about two epochs.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
 /// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
@@ -24,11 +24,11 @@ pub enum SharesState {
     /// This node is in a ceremony, and its ledger has promised to sign nothing after this epoch. No operator is known to have finished the
     /// ceremony yet.
     Promised(Epoch),
-    /// This node is still in a ceremony that other operators have finished. It lacks the resulting lock, and its present shares expire
-    /// after this epoch.
+    /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its present
+    /// key shares expire after the given epoch.
     LacksLock(Epoch),
-    /// The ledger refuses everything after this epoch, although this node is in no ceremony. Either `phalanx edit` has set that limit, or
-    /// the ledger comes from a backup that was made during a ceremony.
+    /// The ledger refuses all blocks and attestations after this epoch, although this node is not in a ceremony. Either `phalanx edit` has
+    /// set that limit, or the ledger comes from a backup that was made during a ceremony.
     PromisedElsewhere(Epoch),
     /// The node has its next key shares, and switches to them by itself.
     HandingOver(Epoch),
@@ -44,7 +44,8 @@ pub enum SharesState {
 /// What the operator has to do about the state of the node's key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Settle an unfinished ceremony. Copy the new lock from any operator who has it. If nobody has it, all operators abandon the change.
+    /// Settle an unfinished ceremony. If any operator has the new lock, copy it from that operator. Otherwise all operators abandon the
+    /// change.
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
@@ -55,8 +56,8 @@ pub enum Remedy {
     RunNewNode,
     /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// Find out with the other operators who has the newer key shares. Each operator with the older shares must stop their node and restore
-    /// a backup.
+    /// Ask the other operators, to find out whose key shares are newer. Each operator with the older shares must stop their node and
+    /// restore a backup.
     AskPeers,
 }
 
@@ -78,8 +79,8 @@ pub struct SharesFacts<'a> {
 }
 
 impl SharesState {
-    /// Determines the state of the node's key shares. The epoch in a `SharesState` variant is the last in which the present shares may
-    /// sign.
+    /// Determines the state of the node's key shares. If the returned variant holds an epoch, the present shares may sign up to and
+    /// including that epoch.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
         // The board of suggestions shows that this operator leaves.
         if let Some(last) = facts.leaves_after {
@@ -90,16 +91,16 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The cluster has new key shares, but this node cannot use them yet. If it is still in the ceremony, it has the new shares and
-        // needs only the new lock.
+        // The cluster has new key shares, but this node cannot use them yet. If this node is still in the ceremony, it already holds its
+        // new shares and lacks only the new cluster lock.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);
             }
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
-        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. If a ceremony is running, it made
-        // the promise. Otherwise the promise is left over from `phalanx edit` or a restore.
+        // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. If a ceremony is running, the
+        // promise was made for that ceremony. Otherwise the promise is left over from `phalanx edit` or a restore.
         if let Some(last) = facts.promised {
             return if is_in_ceremony {
                 SharesState::Promised(last)
@@ -110,10 +111,11 @@ impl SharesState {
         SharesState::by_peers(facts.peers)
     }
 
-    /// Decides whether the peers contradict this node's key shares. They do if more than f of them announce the hash of unknown shares.
+    /// Decides whether the peers contradict this node's key shares. The shares count as contradicted if more than f peers announce the hash
+    /// of unknown shares.
     ///
-    /// Call this only if the node knows no last epoch for its shares. A node with a last epoch must keep signing until then, even if its
-    /// peers already announce the new shares.
+    /// Call this only if the node's shares have no known last epoch. If they have one, the node must keep signing through that epoch, even
+    /// if its peers already announce the new shares.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();

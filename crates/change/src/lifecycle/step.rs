@@ -14,10 +14,10 @@ use super::shares::SharesState;
 pub struct Step {
     /// What is due now.
     pub actions: Vec<Action>,
-    /// When the next step is due even if no input changes.
+    /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether newer key shares might have replaced the restored ones. While true, the doppelganger check does not count silent epochs:
-    /// silence might only mean that the nodes with the newer shares are down.
+    /// Whether newer key shares might have replaced the restored ones. If so, an epoch without attestations proves nothing, because the
+    /// nodes with the newer shares might just be offline. The doppelganger check then does not count such epochs.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -25,8 +25,8 @@ pub struct Step {
 
 /// What a node has to do.
 ///
-/// Most actions are returned by every step until the facts show their result, so a failed action is retried. Some variants are documented
-/// as "not retried". These are returned only once for each occasion.
+/// Most actions are returned again by every step, until the facts show that the action has succeeded. So a failed action is retried. Some
+/// variants are documented as "not retried". These are returned only once for each occasion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// An action that touches key shares, the recovery secret or the slashing ledger.
@@ -34,10 +34,10 @@ pub enum Action {
     /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Tell the engine which peers might know of newer key shares. Attestations from these peers do not prove that restored shares are
-    /// valid. This action is sent when the set changes, and is not retried.
+    /// Tell the engine which peers might know of newer key shares. If this node's shares were restored, attestations from these peers do
+    /// not prove that the shares are still valid. This action is sent whenever the set of peers changes. It is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
-    /// Verify the next lock with the checks that the node runs at its start.
+    /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
     /// Before a planned restart, ask the peers whether they can sign. This action is sent once for each attempt, and is not retried.
     AskPeers,
@@ -55,7 +55,7 @@ pub enum Action {
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse everything after this epoch. Sent once for each new value, and not retried.
+    /// Make the ledger refuse all blocks and attestations after this epoch. Sent once for each new value, and not retried.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
@@ -63,7 +63,7 @@ pub enum KeyAction {
     Seal(Root, Vec<String>),
     /// Delete the former key shares.
     DeleteFormer,
-    /// Delete the restored backup's recovery secret. Otherwise a thief of the disk could decrypt the parcels of future key shares.
+    /// Delete the restored backup's recovery secret. Otherwise anyone who steals the disk could decrypt the parcels of future key shares.
     ForgetSecret,
     /// Stop, and start with the next lock.
     Switch,
@@ -85,13 +85,13 @@ pub struct Findings {
     /// Whether peers have been reporting newer key shares for at least a few seconds. The delay allows for nodes that switch at slightly
     /// different moments.
     pub are_shares_replaced: bool,
-    /// Whether the former key shares may be deleted. `None` if the node has none. Also `None` if their last epoch is unknown, because their
-    /// minimum retention counts from that epoch.
+    /// Whether the former key shares may be deleted. They must be kept for a minimum time after their last epoch. `None` if that epoch is
+    /// unknown, or if the node has no former shares.
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
-    /// Whether the switch drops the pending exits. It does if the threshold is lowered: re-signed exits could be completed by fewer
-    /// operators than before.
+    /// Whether the pending exits are dropped at the switch. They are dropped if the new threshold is lower. Signing them again with the new
+    /// shares would let fewer operators complete them than before.
     pub loses_exits: bool,
 }
 

@@ -1,11 +1,12 @@
-//! The switch as a list of file operations. The node's store and the simulator's disks both carry out this list.
+//! Describes the switch to the next cluster lock as a list of file operations. The node's store and the simulator's disks both carry out
+//! this list.
 //!
-//! A node may be killed between any two operations. Its next start then makes the list again and repeats it from the top, so every
-//! operation has to be harmless the second time.
+//! A node may be killed between any two operations. At its next start, the node builds the list again and runs it from the top. So every
+//! operation must be safe to repeat.
 
 use eth::Epoch;
 
-/// The facts from which [`Plan::operations`] derives the file operations of a switch to the next lock.
+/// The facts about a switch to the next lock. [`Plan::operations`] derives the file operations from them.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Whether an earlier attempt has come as far as [`Operation::MarkSwitching`].
@@ -14,7 +15,7 @@ pub struct Plan {
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether operators' reports prove that another change has replaced the present key shares.
+    /// Whether the operators have proved with their reports that another change has replaced the present key shares.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
@@ -30,8 +31,8 @@ pub enum Operation {
     /// Before the switch, the node re-signs each pending exit with its new shares. Keep a re-signed exit only if `are_carried` is true and
     /// the original is still pending.
     SelectExits {
-        /// Whether pending exits are carried over to the new key shares. False if the new threshold is lower, because fewer operators would
-        /// then be enough to complete the exits.
+        /// Whether pending exits are carried over to the new key shares. A lower threshold would let fewer operators complete those exits,
+        /// so this is false if the change lowers the threshold.
         are_carried: bool,
     },
     /// Record on disk that the switch must be finished before the node runs.
@@ -40,9 +41,9 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Record the replaced lock as a former lock in the *ends* file, which lists the node's locks and the proofs that they were replaced.
+    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks, with a proof of each replacement.
     StoreReplacementProofs {
-        /// Whether the node signs its own report of this replacement, and includes that report in the file.
+        /// Whether the node signs its own report that the lock was replaced, and adds the report to the file.
         add_own_report: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
@@ -55,7 +56,7 @@ pub enum Operation {
     ReplaceSignatures,
     /// Record on disk that the new shares take over after this epoch.
     NoteBegin(Epoch),
-    /// Write the marker which says that no process has used the new shares yet. The field is the last epoch of the old shares.
+    /// Mark the new key shares as not yet used by any process. The field is the last epoch of the old shares.
     NoteUnused(Epoch),
     /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
     /// ledger if necessary.
@@ -63,9 +64,9 @@ pub enum Operation {
     /// Carry the node's notes about its peers over to the next lock. The peers' watermarks are stored under the peers' new positions, and
     /// the new peer addresses are moved into place. The old lock's suggestions are deleted.
     CarryOverFiles,
-    /// Put the next lock in the place of the present one.
+    /// Replace the present cluster lock with the next one.
     ReplaceLock,
-    /// Delete the directory of the next lock, which ends the switch.
+    /// Delete the directory of the next lock. This is the last step of the switch.
     RemoveNext,
 }
 
@@ -82,20 +83,23 @@ impl Plan {
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // First attempt only: after a crash, `SelectExits` would delete exits that the new shares have already signed.
+            // Run these operations only on the first attempt. If repeated after a crash, `SelectExits` would delete exits that the new
+            // shares have already signed.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // Add our report that the old lock was replaced, in case we crashed before signing one. Not after a recovery, which can skip locks.
+        // Add our own report that the old lock was replaced, because we may have crashed before signing that report. A recovery can skip
+        // locks, so add no report after a recovery.
         let add_own_report = !self.is_recovered;
         operations.push(StoreReplacementProofs { add_own_report });
-        // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
+        // No other copy of the new keystores exists. So move them all into place first, and only then archive the old keystores.
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {
-            // The key shares change, so their ledger and signatures are retired. `NoteBegin` records when the new shares take over.
+            // The next lock has new key shares. So archive the ledger of the old shares, and replace their signatures. `NoteBegin` records
+            // when the new shares take over.
             operations.extend([ArchiveLedger, ReplaceSignatures, NoteBegin(last)]);
             // Recovered shares are not marked as unused, because another machine may have signed with them.
             if !self.is_recovered {

@@ -58,8 +58,8 @@ pub struct Endpoint {
 pub enum Secrets {
     /// Generate this many new keys, and sign deposits to activate them.
     New(usize),
-    /// Split these existing keys. `create` signs no deposits for them, because they are already funded, and an accidental second deposit
-    /// would lock up funds.
+    /// Split these existing keys. Their validators are already funded, and an accidental second deposit would lock up funds. So `create`
+    /// signs no deposits for them.
     Existing(Vec<SecretKey>),
 }
 

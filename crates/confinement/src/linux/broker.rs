@@ -38,8 +38,8 @@ const MOST_THREADS: usize = 64;
 
 /// Serves the file requests of a confined process until the process ends or the socket fails.
 ///
-/// `right` returns what the process may do with a path, which is absolute and has no `.` components. `refused` is called with each file to
-/// which access is denied.
+/// `right` returns what the process may do with a path. That path is always absolute and has no `.` components. `refused` is called
+/// whenever access to a file is denied.
 pub fn serve(
     socket: &OwnedFd,
     right: impl Fn(&Path) -> Option<Right> + Sync,
@@ -105,8 +105,8 @@ impl Workers<'_> {
     }
 }
 
-/// Sends the result of a request without blocking. Each request has its own `socket` for the answer. If sending fails, the confined process
-/// notices that this socket was closed, and only this request fails.
+/// Sends the result of a request without blocking. Each request has its own `socket` for the answer. If the answer cannot be sent, the
+/// confined process sees that the socket is closed. Other requests are not affected.
 fn send_answer(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
     let (code, file) = match outcome {
         Ok(file) => (0, file),
@@ -125,7 +125,7 @@ struct Broker<'a> {
 impl Broker<'_> {
     /// Decodes a request, checks its access rights and performs it. Returns the new descriptor if the request opens a file or a socket.
     fn carry_out(&self, request: &[u8], file: Option<OwnedFd>) -> Result<Option<OwnedFd>, Errno> {
-        // A request is the operation and two arguments, of four bytes each. Up to two paths follow, separated by a zero byte.
+        // A request starts with three 4-byte numbers: the operation and two arguments. Up to two paths follow, separated by a zero byte.
         let (numbers, path_bytes) = request.split_at_checked(12).ok_or(Errno::INVAL)?;
         let number_at = |position: usize| u32::from_ne_bytes(numbers.as_chunks().0[position]);
         let operation = number_at(0);
@@ -169,7 +169,7 @@ impl Broker<'_> {
         Ok(opened)
     }
 
-    /// Returns the absolute form of the `requested` path if the confined process has one of `rights` to that path. Otherwise denies access.
+    /// Checks that the confined process has one of `rights` to the `requested` path. Returns the absolute path, or denies access.
     fn permitted_path(&self, requested: &[u8], rights: &[Right]) -> Result<PathBuf, Errno> {
         let absolute = std::path::absolute(OsStr::from_bytes(requested)).map_err(|_| Errno::NOENT)?;
         // Rebuilding the path from its components removes `.` and extra slashes, but keeps `..`.
@@ -178,8 +178,8 @@ impl Broker<'_> {
         if granted.is_some_and(|right| rights.contains(&right)) {
             return Ok(path);
         }
-        // Do not report refused connections. To resolve a host name, the C library tries several local services, and skips those that
-        // refuse.
+        // Do not report refused connections. They are normal: to resolve a host name, the C library tries several local services until one
+        // accepts.
         if rights != [Right::Connect] {
             (self.refused)(&path);
         }
@@ -202,8 +202,8 @@ fn rights_to_open(flags: OFlags) -> &'static [Right] {
     }
 }
 
-/// Opens a file without blocking, so that a named pipe with no peer cannot stall the broker. Then sets the flags that the request asked
-/// for.
+/// Opens a file in non-blocking mode. Otherwise a named pipe could stall the broker until someone opens its other end. Then sets the flags
+/// that the request asked for.
 fn open(path: &Path, flags: OFlags, mode: u32) -> Result<OwnedFd, Errno> {
     let broker_flags = OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK;
     let file = fs::open(path, flags | broker_flags, Mode::from_raw_mode(mode & FILE_MODES))?;

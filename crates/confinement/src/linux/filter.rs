@@ -1,7 +1,7 @@
 //! The seccomp filter. It allows the system calls that a node needs, and traps the rest to the signal handler.
 //!
-//! `truncate`, `chmod`, `chown`, named Unix sockets and signals are trapped too, because Landlock before Linux 7.1 restricts only some of
-//! them. Starting a process is forbidden.
+//! Before Linux 7.1, Landlock restricts only some of the following: `truncate`, `chmod`, `chown`, named Unix sockets and signals. So the
+//! filter traps all of them. Starting a process is forbidden.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -63,8 +63,8 @@ type Condition = (u8, SeccompCmpOp, c_int);
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
-        // Libraries call `openat` with `AT_FDCWD`, which traps to the handler. The handler passes a directory descriptor, so allow that
-        // form, read-only.
+        // Libraries call `openat` with `AT_FDCWD`. The filter traps such calls, and the handler takes over. The handler itself calls
+        // `openat` with a directory descriptor. So allow that form of the call, but only for reading.
         (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(MODIFYING_FLAGS as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
@@ -72,8 +72,8 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
         // Allow `connect` only for addresses up to the size of an IP socket address. For a Unix socket, libraries pass a full
-        // `sockaddr_un`, which is larger, so that call traps to the handler, which asks the broker. A short Unix address passes, but is
-        // harmless: all Unix sockets of this process are already connected.
+        // `sockaddr_un`, which is larger. Such a call traps to the handler, and the handler asks the broker. A short Unix address gets
+        // through the filter. That is harmless, because all Unix sockets of this process are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // Forbid only `FILTER_OPTIONS` at level `SOL_SOCKET`: allow any other level, or any other option.
         (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
@@ -120,7 +120,8 @@ pub(super) fn apply() -> io::Result<()> {
 
 /// Tests whether seccomp is available, by installing an allow-all filter on this thread.
 pub(super) fn try_out() -> io::Result<()> {
-    // This filter allows every call. It has no rules, so the required match action `Trap` never applies.
+    // This filter allows every call. `install` requires an action for calls that match a rule. There are no rules, so that action (`Trap`)
+    // never applies.
     install(BTreeMap::new(), SeccompAction::Allow, SeccompAction::Trap)
 }
 

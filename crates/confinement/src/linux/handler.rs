@@ -123,7 +123,7 @@ fn newer_form(call: c_long, arguments: [usize; 4]) -> (c_long, [usize; 4]) {
 /// The number of the `renameat` system call, which the `libc` crate lacks for some targets.
 const RENAME_AT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
-/// Emulates a trapped system call, and returns its result. `mask` is the signal mask that the thread gets when the handler returns.
+/// Emulates a trapped system call, and returns its result. `mask` becomes the thread's signal mask when the handler returns.
 ///
 /// # Safety
 /// The pointers and descriptors among the arguments must be valid for the system call.
@@ -209,13 +209,14 @@ fn changed_signal_mask(before: u64, how: c_int, given: Option<u64>) -> u64 {
     wanted & !sigsys_bit
 }
 
-/// Sets the call's bit in the bit set `REFUSED`. A number beyond the end of the set wraps around.
+/// Marks the system call as refused, by setting its bit in `REFUSED`. If the call's number exceeds the size of that bit set, it wraps
+/// around.
 fn record_refusal(call: c_long) {
     let number = call as usize % (64 * REFUSED.len());
     REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
 }
 
-/// Opens a file. A read-only open is first tried directly, and goes to the broker only if access is denied.
+/// Opens a file. For read-only access, this process first tries to open the file itself. It asks the broker only if that attempt is denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     let Descriptors { working_directory, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
     if flags as c_int & MODIFYING_FLAGS == 0 {
@@ -233,8 +234,8 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     ask_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
-/// Creates a Unix socket whose peer is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind` except a
-/// stream socket.
+/// Creates a Unix socket whose other end is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind`
+/// except a stream socket.
 fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     let socket_type = (kind as u64) & SOCKET_TYPE_MASK;
     if socket_type != libc::SOCK_STREAM as u64 {
@@ -246,7 +247,7 @@ fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
 }
 
 /// Emulates a `connect` that the filter has trapped. The filter traps every address that is longer than an IP socket address. So `address`
-/// is either a Unix socket's path, or an IP address with unused bytes at its end.
+/// is either the path of a Unix socket, or an IP address followed by unused bytes.
 fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
     if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {
@@ -268,7 +269,7 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
 /// Repeats a trapped `connect` to an IP address. Leaves `errno` unchanged.
 ///
 /// The seccomp filter traps every `connect` with a long address. But some callers pass an IP address in an oversized buffer, such as a
-/// `sockaddr_storage`. This function cuts off the unused end, so that the filter lets the call pass.
+/// `sockaddr_storage`. This function drops the unused bytes of that buffer, so that the filter allows the call.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.
@@ -301,7 +302,7 @@ fn ask_broker(
         None => &[broker_end.as_fd()],
     };
     message::send(broker, &parts.map(IoSlice::new), descriptors, SendFlags::empty())?;
-    // Close our copy of the broker's end, so that the wait below ends if the broker drops the request.
+    // Close our copy of `broker_end`. Otherwise `receive` below would wait forever if the broker dropped the request.
     drop(broker_end);
     let mut buffer = [0; 4];
     let (answer, [opened, _]) = message::receive(&our_end, &mut buffer)?;

@@ -1,10 +1,11 @@
-//! Suspends a confined process while its parent is suspended (for example by Ctrl-Z), so that the process does not appear healthy.
+//! Suspends a confined process while its parent is suspended, for example by Ctrl-Z. Otherwise the confined process would still appear
+//! healthy.
 //!
 //! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
 //! process if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! The dedicated thread must not allocate. `malloc` sometimes opens a file, and the parent serves that call. If the parent is suspended,
-//! another thread can block in `malloc` while holding its lock.
+//! The dedicated thread must not allocate. `malloc` sometimes opens a file, and the parent handles that system call. If the parent is
+//! suspended, another thread can get stuck in `malloc` while holding the allocator's lock.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -15,7 +16,7 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// The process suspends itself when the parent's heartbeat (the *pulse*) has been missed this many times in a row.
+/// The process suspends itself after this many missed heartbeats in a row. The heartbeat (the *pulse*) comes from the parent process.
 ///
 /// The code counts timeouts, and not elapsed time. So a long pause of the whole machine counts as only one miss.
 const MAX_MISSED_PULSES: usize = 3;

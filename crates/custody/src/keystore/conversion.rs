@@ -46,12 +46,13 @@ pub fn convert_directory(
 ) -> Result<usize, Error> {
     let locked = lock(directory)?;
     let converted = convert(directory, old, new, progress);
-    // Unlock explicitly. Closing the file is not enough while a starting child process still has a copy of the descriptor.
+    // A child process that is just starting may still hold a copy of the file descriptor. Closing the file would then not release the file
+    // lock, so unlock explicitly.
     let _ = locked.unlock();
     converted
 }
 
-/// Does the work of [`convert_directory`], whose lock on the directory must be held.
+/// Does the work of [`convert_directory`]. The caller must hold the lock on the directory.
 fn convert(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -110,8 +111,8 @@ const PASSPHRASE_INSIDE_DIRECTORY: &str =
 
 /// Checks that the keystores can be converted in place.
 ///
-/// Refuses keystores that are links. Refuses the directory layout of a validator client, because that client may still need the files as
-/// they are. Also fails if the file with the new passphrase lies inside the directory.
+/// Fails if a keystore is a link. Fails if the directory has the layout of a validator client, because that client may still need the files
+/// unchanged. Also fails if the file with the new passphrase lies inside the directory.
 fn require_convertible(
     directory: &Path,
     keystores: &[FoundKeystore],
@@ -191,7 +192,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
         return Ok(());
     }
 
-    // Copy the new files to the scratch directory. `.converted` stays complete, in case this function has to be repeated.
+    // Copy the new files to the scratch directory. Do not move them: if this function has to run again, it needs all the files in
+    // `.converted`.
     let failed = |error| Error::io(&converted, "copy the files of", error);
     fs::create_dir(&scratch).map_err(failed)?;
     let mut files = Vec::new();
@@ -220,7 +222,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     }
     sync(directory)?;
 
-    // Rename `.converted` before deleting it, so that a crash cannot leave it half deleted: Phalanx would still load from it.
+    // A crash could leave `.converted` half deleted, and Phalanx would still load keystores from it. So rename the directory before
+    // deleting it.
     fs::remove_dir(&scratch).map_err(failed)?;
     rename(&converted, &scratch)?;
     sync(directory)?;
@@ -228,7 +231,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     sync(directory)
 }
 
-/// Gives `path` the same user and group as the file `original`. A service can then still read keystores that the root user has converted.
+/// Gives `path` the same user and group as the file `original`. This keeps the keystores readable for a service, even if the root user ran
+/// the conversion.
 fn copy_owner(path: &Path, original: &Metadata) {
     // Only the root user may change a file's owner. Any other user is converting their own files, so a failure can be ignored.
     let _ = chown(path, Some(original.uid()), Some(original.gid()));

@@ -11,11 +11,10 @@ use super::derivation::{KEY_BYTES, Kdf, Key, normalized};
 use super::json::{Checksum, Cipher, Crypto};
 use super::{KeystoreFault, Protection};
 
-/// The number of leading bytes of the decryption key that form the AES key. The remaining bytes go into the checksum.
+/// The length of the AES key, which is the first part of the decryption key. The remaining bytes go into the checksum.
 const CIPHER_KEY_BYTES: usize = 16;
 
-/// A decryption key that was derived from a password, and the parameters of that derivation. The derivation is the only slow step of
-/// opening a keystore.
+/// A decryption key and the parameters used to derive it from a password. Deriving the key is the only slow step of opening a keystore.
 #[derive(Clone)]
 pub(super) struct DerivedKey {
     pub(super) kdf: Kdf,
@@ -59,7 +58,7 @@ pub(super) fn decrypt(crypto: &Crypto, key: &Key) -> Result<Zeroizing<[u8; 32]>,
     Ok(secret)
 }
 
-/// Applies AES-128-CTR to `message` in place, which both encrypts and decrypts.
+/// Applies AES-128-CTR to `message` in place. Encryption and decryption are the same operation.
 fn apply_cipher(key: &[u8; KEY_BYTES], iv: &[u8; 16], message: &mut [u8; 32]) {
     let mut cipher_key = Zeroizing::new([0; CIPHER_KEY_BYTES]);
     cipher_key.copy_from_slice(&key[..CIPHER_KEY_BYTES]);

@@ -1,4 +1,4 @@
-//! The passwords and the disabled keys in Lighthouse's `validator_definitions.yml`, a list with one mapping for each validator.
+//! Reads passwords and disabled keys from Lighthouse's `validator_definitions.yml`. That file is a YAML list with one entry per validator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -51,7 +51,8 @@ pub(super) fn read(
     let mut passwords = BTreeMap::new();
     let mut entry = BTreeMap::new();
     let mut field_name = None;
-    // Depth 1 is the list of validators, and depth 2 is one validator's mapping, whose scalars alternate between name and value.
+    // Depth 1 is the list of validators. Depth 2 is the mapping for one validator. In that mapping, the scalars alternate between a field's
+    // name and its value.
     let mut depth = 0;
     for event in Parser::new_from_str(&text) {
         // Report only the line number, because the parser's own message may quote a part of a password.

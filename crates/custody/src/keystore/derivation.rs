@@ -16,7 +16,7 @@ pub(super) type Key = Zeroizing<[u8; KEY_BYTES]>;
 /// The memory limit for scrypt, which is twice what the example in EIP-2335 needs (n = 2^18, r = 8).
 const MAX_SCRYPT_MEMORY_BYTES: u64 = 512 << 20;
 
-/// The limit on scrypt's work n·r·p, which is eight times the work of the example in EIP-2335.
+/// The maximum work for scrypt, measured as n·r·p. The example in EIP-2335 needs an eighth of this maximum.
 const MAX_SCRYPT_BLOCKS: u64 = 1 << 24;
 
 /// The limit on PBKDF2 rounds, which is 64 times the rounds of the example in EIP-2335.
@@ -158,8 +158,8 @@ impl Pbkdf2 {
 ///
 /// So a line break at the end of a password file is not part of the password.
 pub(super) fn normalized(password: &str) -> Zeroizing<Vec<u8>> {
-    // Allocate the full capacity now, because a growing vector would leave copies of the password in freed memory. NFKD makes a character
-    // at most 18 times as long.
+    // Allocate the full capacity now, because a growing vector would leave copies of the password in freed memory. NFKD normalization can
+    // expand a character by a factor of at most 18.
     let mut bytes = Zeroizing::new(Vec::with_capacity(18 * password.len()));
     for character in password.nfkd().filter(|character| !character.is_control()) {
         bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());

@@ -40,11 +40,11 @@ pub struct KeystoreDirectory {
 }
 
 impl KeystoreDirectory {
-    /// Reads a directory's keystores without decrypting them, sorted by the numbers in their names. Also returns an error for each unusable
-    /// keystore file.
+    /// Reads a directory's keystores without decrypting them. The keystores are sorted by the numbers in their file names. Also returns an
+    /// error for each unusable keystore file.
     ///
-    /// Takes the directory's `keystore-*.json` files. If there are none, searches the layouts of validator clients in and below the
-    /// directory.
+    /// Takes the directory's `keystore-*.json` files. If there are none, searches the directory and its subdirectories for keystores in a
+    /// validator client's layout.
     ///
     /// # Errors
     /// The directory cannot be read, or has too many files.
@@ -90,7 +90,7 @@ impl KeystoreDirectory {
         self.keystores.retain(|found| found.keystore.public_key().is_none_or(|key| is_wanted(&key)));
     }
 
-    /// Returns the number of keystores with their own password on disk, and the number without.
+    /// Returns two counts: the keystores that have their own password on disk, and the keystores that do not.
     pub fn own_passwords(&self) -> (usize, usize) {
         let with = self.keystores.iter().filter(|found| found.password.is_some()).count();
         (with, self.keystores.len() - with)
@@ -102,7 +102,8 @@ impl KeystoreDirectory {
         without_own_password
     }
 
-    /// Whether the passphrase opens the first keystore that has no password of its own. Also true if every keystore has its own password.
+    /// Tests the passphrase on the first keystore without its own password. Returns true if that keystore opens, or if there is no such
+    /// keystore.
     pub fn accepts_passphrase(&self) -> bool {
         let first = self.keystores.iter().find(|found| found.password.is_none());
         first.is_none_or(|found| self.decrypt(found).is_ok())
@@ -123,7 +124,8 @@ impl KeystoreDirectory {
         });
     }
 
-    /// Decrypts the keystores, and returns the public key of each secret by path. Keystores that do not decrypt are left out.
+    /// Decrypts the keystores, and returns a map from each keystore's path to the public key of its secret. Keystores that do not decrypt
+    /// are left out.
     pub fn opened_keys(&self, threads: usize) -> BTreeMap<PathBuf, PublicKeyBytes> {
         let keys = Mutex::new(BTreeMap::new());
         self.decrypt_each(threads, |loaded| {
@@ -141,7 +143,7 @@ impl KeystoreDirectory {
             take(self.decrypt(found));
             Ok(())
         });
-        // Cannot fail: the closure passes decryption errors to `take` and returns `Ok`.
+        // This cannot fail, because the closure always returns `Ok`. Decryption errors go to `take` instead.
         done.expect("no item fails");
     }
 
@@ -152,7 +154,8 @@ impl KeystoreDirectory {
         })
     }
 
-    /// Returns the `wanted` number of threads, reduced so that their key derivations fit into `MAX_MEMORY_BYTES`.
+    /// Returns how many threads to use, at most `wanted`. The number is reduced so that all key derivations together fit into
+    /// `MAX_MEMORY_BYTES`.
     fn threads(&self, wanted: usize) -> usize {
         let memory = self.keystores.iter().map(|found| found.keystore.memory_bytes()).max().unwrap_or(0);
         let by_memory = usize::try_from(MAX_MEMORY_BYTES / memory.max(1)).unwrap_or(usize::MAX);
@@ -163,7 +166,7 @@ impl KeystoreDirectory {
     fn decrypt(&self, found: &FoundKeystore) -> Result<LoadedKeystore, Error> {
         let secret = match &found.password {
             Some(own_password) => {
-                // The keystore may have been re-encrypted under the passphrase, with its old password file left behind. So try the
+                // The password file may be stale, because the keystore may have been re-encrypted with the passphrase. So try the
                 // passphrase too. If both fail, report the first error.
                 let first_try = own_password.read().and_then(|password| self.try_password(found, &password));
                 match first_try {

@@ -99,7 +99,8 @@ impl Cipher {
     }
 }
 
-/// Checks the `function` field of an EIP-2335 module: the algorithm `found` must be the `known` one. `what` names the module in the error.
+/// Checks the `function` field of an EIP-2335 module. Fails if `found` differs from `known`, the expected algorithm. `what` is the module's
+/// name for the error message.
 fn require_function(what: &str, found: &str, known: &str) -> Result<(), KeystoreFault> {
     if found != known {
         return Err(KeystoreFault::Unsupported(format!("{what} {}", cluster::text::shown(found))));

@@ -1,4 +1,4 @@
-//! Finds keystores and their passwords where Phalanx, validator clients and the deposit tool leave them.
+//! Finds keystores and their passwords. Supports the directory layouts of Phalanx, of validator clients and of the deposit tool.
 //!
 //! ```text
 //!   Phalanx, Charon   keystore-0.json                        keystore-0.txt
@@ -22,8 +22,8 @@ use super::files::{fault_of, read_limited};
 use super::{Keystore, MAX_JSON_BYTES};
 use crate::Error;
 
-/// The subdirectory that holds all new keystores while a conversion replaces the old files. While it exists, readers use only this
-/// subdirectory.
+/// The subdirectory that holds all new keystores while a conversion replaces the old files. While this subdirectory exists, keystores are
+/// read only from there.
 pub(super) const CONVERTED: &str = ".converted";
 
 /// The maximum depth of the search. The keystores lie up to three levels below a validator client's data directory, and the limit allows
@@ -51,8 +51,8 @@ pub(super) struct FoundKeystore {
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
-    // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. Only that subdirectory is then sure to have a
-    // complete set.
+    // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. In that case, use the subdirectory, because
+    // only it is guaranteed to hold all keystores.
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
     // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not
@@ -79,8 +79,8 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
                 let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
-                // Skip a key that Lighthouse's definitions disable: another client might be signing with it. To use the key anyway, the
-                // operator copies its keystore to `keystore-*.json`.
+                // If Lighthouse's `validator_definitions.yml` marks a key as disabled, another client might be signing with it. So skip
+                // that key. To use the key anyway, the operator copies its keystore to `keystore-*.json`.
                 if uses_client_layout && is_disabled {
                     broken.push(Error::Disabled { path });
                     continue;
@@ -156,7 +156,7 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
 
 /// Whether `directory` could contain a validator client's keystores.
 fn may_hold_client_keystores(root: &Path, directory: &Path) -> bool {
-    // Teku loads everything below its `keys` directory, which has a sibling called `passwords`.
+    // Teku loads everything below its `keys` directory. A `passwords` directory lies next to `keys`.
     let is_teku_keys =
         |ancestor: &Path| name(ancestor) == "keys" && ancestor.with_file_name("passwords").is_dir();
     // Several clients name each keystore's directory after its public key.
@@ -174,8 +174,8 @@ fn entries(directory: &Path, most: usize) -> Result<Vec<PathBuf>, Error> {
     Ok(paths)
 }
 
-/// Keeps one keystore per public key, because a validator client keeps copies of imported keystores. Prefers the first keystore that has a
-/// password.
+/// Removes duplicates, so that each public key has one keystore. Duplicates exist because a validator client copies the keystores that it
+/// imports. Prefers the first keystore that has a password.
 fn without_copies(found: Vec<FoundKeystore>) -> Vec<FoundKeystore> {
     let with_password = found.iter().filter(|candidate| candidate.password.is_some());
     let keys_with_password: BTreeSet<_> =
@@ -195,7 +195,8 @@ fn without_copies(found: Vec<FoundKeystore>) -> Vec<FoundKeystore> {
     kept
 }
 
-/// Finds a keystore's password: in a `.txt` file beside it, in Lighthouse's definitions, or in a validator client's password directory.
+/// Finds the password of a keystore. It can be in a `.txt` file beside the keystore, in Lighthouse's validator definitions, or in the
+/// password directory of a validator client.
 fn password_of(
     root: &Path,
     keystore: &Path,

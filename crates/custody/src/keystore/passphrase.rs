@@ -28,8 +28,8 @@ impl Passphrase {
         Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
     }
 
-    /// Reads a password file. Spaces are part of the password. A byte order mark is removed here, and line ends are removed later by
-    /// `normalized`.
+    /// Reads a password file. Spaces are part of the password. This function removes a byte order mark. `normalized` removes line breaks
+    /// later.
     ///
     /// # Errors
     /// The file cannot be read, is too long, or is not text.

@@ -16,8 +16,8 @@ const SYNCS_AT_ONCE: usize = 32;
 
 /// How the keystores of one directory are encrypted.
 pub(super) enum Encryption {
-    /// All keystores use the passphrase and one salt, so one costly key derivation opens them all. Separate salts would not slow an
-    /// attacker, who needs only one keystore to test a guess.
+    /// All keystores use the same passphrase and salt, so the costly key derivation runs only once. An attacker needs only one keystore to
+    /// test a guess, so separate salts would not add security.
     Passphrase(DerivedKey),
     /// Each keystore has its own random password.
     OwnPasswords(Protection),
@@ -44,7 +44,7 @@ impl Encryption {
         Ok(Encryption::OwnPasswords(protection))
     }
 
-    /// Derives the one key that encrypts all keystores under `passphrase`. Refuses an empty passphrase.
+    /// Derives an encryption key from `passphrase`. All keystores use this same key. Refuses an empty passphrase.
     fn under_passphrase(passphrase: &Passphrase, requested: Protection) -> Result<Encryption, KeystoreFault> {
         if passphrase.length() == 0 {
             return Err(KeystoreFault::NoPassword);
@@ -126,8 +126,8 @@ pub(super) fn write_keystore(
 ) -> Result<Vec<PathBuf>, Error> {
     let is_under_passphrase = own_password.is_none();
     let is_world_readable = mode & 0o004 != 0;
-    // Anyone who can read the keystore could try to guess the operator's passphrase. So a world-readable mode is reduced to the owner's
-    // permissions. An `own_password` is random, and cannot be guessed.
+    // Anyone who can read the keystore could try to guess the operator's passphrase. So if `mode` is world-readable, keep only the owner's
+    // permissions. A keystore with an `own_password` is not at risk, because that password is random.
     let safe_mode = if is_under_passphrase && is_world_readable { mode & 0o700 } else { mode };
     write_once(path, keystore.to_json().as_bytes(), safe_mode)?;
     let Some(own_password) = own_password else { return Ok(vec![path.to_owned()]) };

@@ -1,4 +1,5 @@
-//! The checks that run before SQLite opens a ledger: no other process uses the file, and its header and write-ahead log are intact.
+//! Checks a ledger file before SQLite opens it. No other process may be using the file. The file's header and write-ahead log must be
+//! intact.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read as _};
@@ -13,12 +14,12 @@ const SQLITE_HEADER_BYTES: usize = 100;
 const APPLICATION_ID_AT: usize = 68;
 const FORMAT_VERSIONS: std::ops::Range<usize> = 18..20;
 
-/// How many times a copy of the ledger is attempted while a running node keeps changing the file.
+/// The maximum number of attempts to copy the ledger. An attempt fails if a running node changes the file meanwhile.
 const COPY_ATTEMPTS: usize = 20;
 
-/// A lock file beside the ledger, held by the operating system for this process.
+/// An operating system lock on a separate file beside the ledger. This process holds the lock.
 ///
-/// SQLite's own lock is not enough: POSIX releases it when any code of the process closes the same file.
+/// SQLite's own lock is not enough. POSIX releases that lock as soon as any code in this process closes the ledger file.
 #[derive(Debug)]
 pub(super) struct Lock {
     _file: File,
@@ -46,20 +47,21 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Refuses a file that is not a ledger, or whose write-ahead log has damage that SQLite would not report. Returns whether the log has
+/// Checks that the file is a ledger. Also checks its write-ahead log for damage that SQLite would not report. Returns whether the log has
 /// frames.
 pub(super) fn examine(path: &Path) -> Result<bool, Error> {
     let mut header = Vec::new();
     let file = File::open(path).map_err(|error| Error::io(path, "open", error))?;
-    // Ignore a read error, such as for a directory. The header is then too short, and the next check refuses it.
+    // Reading can fail, for example if the path is a directory. Ignore the error: the header is then too short, so the next check refuses
+    // the file.
     let _ = file.take(SQLITE_HEADER_BYTES as u64).read_to_end(&mut header);
     examine_header(path, &header)?;
     examine_log(path, &read_log(path)?)
 }
 
-/// Copies a ledger into memory and checks the copy, while its node may be running.
+/// Copies a ledger into memory and checks the copy. The node may keep running meanwhile.
 ///
-/// Returns the database with the write-ahead log merged in, and whether that log had frames.
+/// Merges the write-ahead log into the copy. Returns the copy, and whether the log had any frames.
 pub(super) fn copy(path: &Path) -> Result<(Vec<u8>, bool), Error> {
     let size_and_time =
         |file: &Path| file.metadata().ok().map(|metadata| (metadata.len(), metadata.modified().ok()));

@@ -18,7 +18,7 @@ use super::schema::{APPLICATION_ID, BASE_SCHEMA_VERSION, HANDOVER_VERSION, TABLE
 use super::{Owner, SqliteStore};
 use crate::Error;
 
-/// The size of the write-ahead log, in pages, at which SQLite checkpoints automatically (64 MiB). This is only a backstop, because
+/// SQLite runs a checkpoint automatically when the write-ahead log reaches this many pages (64 MiB). This is only a backstop, because
 /// [`SqliteStore::start_log`] normally checkpoints much earlier.
 const CHECKPOINT_PAGES: u32 = 16_384;
 
@@ -54,7 +54,7 @@ fn find(path: &Path) -> Result<PathBuf, Error> {
     path.canonicalize().map_err(|error| Error::io(path, "look for", error))
 }
 
-/// Checks an in-memory copy of the ledger, and returns its contents.
+/// Copies the ledger into memory, checks the copy, and returns its contents.
 pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
     let path = &find(path)?;
     let (database, has_log) = access::copy(path)?;
@@ -78,7 +78,7 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
 /// Opens an existing ledger. `owner` is the network and cluster lock that the ledger must belong to. A caller that only exports or shows
 /// the ledger passes `None`.
 pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
-    // Find the ledger before taking its lock, so that no lock file is created for a missing ledger.
+    // Locking the ledger creates a lock file. Find the ledger first, so that a missing ledger gets no such file.
     let path = &find(path)?;
     let lock_result = Lock::take(path);
     let is_disk_read_only =
@@ -91,7 +91,7 @@ pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Er
     open_locked(path, owner, file_lock)
 }
 
-/// Checks the ledger and opens it for writing. Without an `owner`, the ledger keeps the cluster lock hash that it has.
+/// Checks the ledger and opens it for writing. If `owner` is `None`, the stored hash of the cluster lock stays unchanged.
 fn open_locked(path: &Path, owner: Option<&Owner>, file_lock: Lock) -> Result<SqliteStore, Error> {
     let has_log = access::examine(path)?;
     let connection =
@@ -166,9 +166,9 @@ fn connect(path: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
     // On macOS, a plain fsync does not flush the drive's cache.
     connection.pragma_update(None, "fullfsync", true)?;
     connection.pragma_update(None, "checkpoint_fullfsync", true)?;
-    // Keep the write-ahead log when the connection closes. `finish` lifts this setting for a clean shutdown.
+    // Keep the write-ahead log when the connection closes. On a clean shutdown, `finish` turns this setting off.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
-    // Without cache spilling, a transaction writes its pages to the log in ascending order, which `wal.rs` relies on.
+    // Turn off cache spilling, so that a transaction writes its pages to the log in ascending order. `wal.rs` relies on that order.
     connection.pragma_update(None, "cache_spill", false)?;
     connection.pragma_update_and_check(None, "journal_mode", "WAL", |row| row.get::<_, String>(0))?;
     connection.pragma_update_and_check(None, "wal_autocheckpoint", CHECKPOINT_PAGES, |_| Ok(()))?;
@@ -227,8 +227,8 @@ impl SqliteStore {
         if !self.validators.is_empty() && has_no_common_validator {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // A ledger with an expiry (`handover`) cannot move to another lock. Without the expiry, the old lock's shares could sign again.
-        // With it, the new lock's shares could not sign.
+        // A ledger with an expiry (`handover`) cannot move to another lock. Dropping the expiry would let the old lock's shares sign again.
+        // Keeping the expiry would stop the new lock's shares from signing.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -244,7 +244,7 @@ impl SqliteStore {
     /// Checks that the ledger belongs to `owner`. Then stores the owner's cluster lock hash and new validators, and prepares the file for
     /// commits.
     fn prepare_for_owner(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
-        // This call is also the check: it fails if the ledger belongs to another owner.
+        // `new_validators_of` also checks the owner. It fails if the ledger belongs to someone else.
         self.added = self.new_validators_of(owner)?;
         self.previous_lock = if self.lock_hash == owner.lock_hash { None } else { Some(self.lock_hash) };
         self.prepare_for_commits(owner.lock_hash, contents)
@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // An in-use ledger with an empty write-ahead log counts as data loss. So clear the mark before the checkpoint below empties the
-        // log.
+        // The checkpoint below empties the write-ahead log. An empty log counts as data loss if the ledger is marked as in use. So clear
+        // that mark first.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;
@@ -276,8 +276,8 @@ impl SqliteStore {
         self.change(|connection, _| connection.pragma_update(None, "user_version", version_of(connection)?))
     }
 
-    /// Merges the write-ahead log, so that only the database file remains after closing. If the disk fails, the log stays for the next
-    /// opening.
+    /// Merges the write-ahead log, so that only the database file remains after closing. If the disk fails, the log stays until the ledger
+    /// is opened again.
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
@@ -361,7 +361,7 @@ fn remove_leftovers(draft: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes a new file name durable by a sync of its directory.
+/// Syncs the directory of `path`, so that a new file name survives a crash.
 pub(crate) fn sync_directory_of(path: &Path) -> Result<(), Error> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let directory = parent.map_or_else(|| PathBuf::from("."), Path::to_owned);

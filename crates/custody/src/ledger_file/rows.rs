@@ -20,7 +20,8 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    /// Returns the validator's row as the digest hashes it. The row includes the *floor*, the lower bound below which nothing is signed.
+    /// Returns the validator's row in the form that is hashed into the digest. The row includes the validator's *floor*. Nothing below the
+    /// floor is signed.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
         // The default is never used, because `set_floor` has already refused numbers that do not fit into a column.
         let floors = floor_to_columns(&self.floor).unwrap_or_default();

@@ -10,7 +10,8 @@ pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 /// The schema version of an ordinary ledger, whose key shares may sign without a time limit. See also [`HANDOVER_VERSION`].
 pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
 
-/// The schema version of a ledger whose key shares have a last epoch for signing. [`CREATE_HANDOVER`] adds the table for that epoch.
+/// The schema version of a ledger that stores the last epoch in which the key shares may sign. [`CREATE_HANDOVER`] adds the table for that
+/// epoch.
 ///
 /// An older release would ignore the last epoch. The higher version makes such a release refuse the file.
 pub(super) const HANDOVER_VERSION: i32 = 2;
@@ -20,14 +21,14 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
-/// The ledger's tables. Granting a permit adds records, and never deletes any. A validator's *floor* is the lower bound below which nothing
-/// is signed, and `compact` deletes the records below the floor.
+/// The ledger's tables. Granting a permit adds records, and never deletes any. Each validator has a *floor*, below which nothing is signed.
+/// `compact` deletes the records below the floor.
 ///
 /// `ledger.in_use` is 1 while a process has the ledger open. This mark reaches the database file before any record reaches the write-ahead
 /// log. So if the mark is set and the log is missing, the log was lost.
 ///
-/// `ledger.digest` is the XOR of the SHA-256 of every row of every table, so that changes by other programs are detected when the file
-/// is opened.
+/// Every row of every table is hashed with SHA-256, and `ledger.digest` is the XOR of these hashes. When the file is opened, the digest
+/// reveals changes by other programs.
 pub(super) const TABLES: &str = "
     CREATE TABLE ledger (
         id INTEGER PRIMARY KEY CHECK (id = 1),
@@ -93,7 +94,7 @@ pub(super) fn root_of(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Resul
     row.get::<_, Option<[u8; 32]>>(column).map(|bytes| bytes.map(Root))
 }
 
-/// Converts three columns into a *floor*, a validator's lower bound for signing attestations (`vote`) and blocks.
+/// Converts three columns into a validator's *floor*. The floor is the lower bound for signing attestations (`vote`) and blocks.
 pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Floor {
     let vote = source.zip(target).map(|(source, target)| AttestationEpochs {
         source: Epoch(from_sql_number(source)),
@@ -102,8 +103,8 @@ pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Fl
     Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. The digest covers the
-/// number with its sign, so a file with a flipped sign fails the check of its digest.
+/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. The file's digest
+/// includes the sign. So if a sign gets flipped, the digest no longer matches.
 pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

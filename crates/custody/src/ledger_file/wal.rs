@@ -1,7 +1,7 @@
-//! Checks SQLite's write-ahead log for damage, since SQLite uses its valid prefix and silently drops the rest.
+//! Checks SQLite's write-ahead log for damage. SQLite itself reads the log only up to the first damage, and silently drops the rest.
 //!
 //! The log's format is public (sqlite.org/fileformat2.html, section 4). Every commit is synced before the next commit begins, so a crash or
-//! power loss can damage only the newest transaction. So damage in any earlier transaction means that durable data was lost.
+//! power loss can damage only the newest transaction. Damage in any earlier transaction means that durable data was lost.
 
 const HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
@@ -41,8 +41,8 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     let Frames { frames, committed_count, .. } = header.frames(log);
     let committed_frames = &frames[..committed_count];
     let Some(last) = committed_frames.last() else { return };
-    // The last commit frame states the database's size in pages. Limit that size to the two files' total, so that a damaged number cannot
-    // exhaust memory.
+    // The last commit frame states the database's size in pages. A damaged number could exhaust memory, so cap it at the combined size of
+    // the database file and the log.
     let stated_size = (database_pages_of(last) as usize).saturating_mul(header.page_bytes);
     let size_limit = database.len() + log.len();
     database.resize(stated_size.min(size_limit), 0);
@@ -56,7 +56,8 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     }
 }
 
-/// Whether `tail` could be one transaction that a crash interrupted: its page numbers ascend, and no frame but the last is a commit frame.
+/// Whether `tail` could be a single transaction that was interrupted by a crash. In such a transaction, the page numbers ascend, and only
+/// the last frame may be a commit frame.
 ///
 /// `tail` is the frames after the last undamaged commit, and `tail[damaged]` is the first damaged one. Frames with other salts are left
 /// over from an earlier log, and are skipped.
@@ -88,7 +89,7 @@ struct Frames<'a> {
     frames: Vec<&'a [u8]>,
     /// How many frames from the start are undamaged.
     valid_count: usize,
-    /// How many frames from the start are undamaged and belong to complete commits.
+    /// The number of frames at the start of the log that are undamaged and fully committed.
     committed_count: usize,
 }
 
@@ -131,7 +132,7 @@ impl Header {
         Frames { frames, valid_count, committed_count }
     }
 
-    /// How many frames from the start belong to this log and are undamaged.
+    /// Counts the frames from the start, and stops at the first frame that is damaged or does not belong to this log.
     fn valid_frames(&self, frames: &[&[u8]]) -> usize {
         let mut sum = self.sum;
         for (number, frame) in frames.iter().enumerate() {

@@ -24,7 +24,7 @@ pub(super) struct LockDraft {
 }
 
 impl LockDraft {
-    /// Creates a draft with the existing keys that carry over unchanged, followed by the ceremony's `new_keys`.
+    /// Creates a draft of the cluster lock. The existing keys that stay unchanged come first, then the ceremony's `new_keys`.
     pub(super) fn new(plan: &Plan, new_keys: &[Keys]) -> Result<LockDraft, Failure> {
         let mut keys = plan.kept_keys();
         let existing_count = keys.len();

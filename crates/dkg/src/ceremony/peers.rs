@@ -40,7 +40,7 @@ impl Peers {
         self.update(peer, |state| state.presence = Presence::Gone);
     }
 
-    /// Marks all peers as not yet seen, because a restarted node does not know which peers are still running.
+    /// Marks all peers as not yet seen. After a restart, this node does not know which peers are still running.
     pub(super) fn reset_presence(&mut self) {
         self.0.values_mut().for_each(|peer| peer.presence = Presence::Awaited);
     }

@@ -63,8 +63,8 @@ impl Stage {
 }
 
 impl Plan {
-    /// Returns the number by which nodes refer to `stage` in their messages. That number is the stage's position in this ceremony, from 0.
-    /// A skipped stage gets its position in the ceremony that creates a cluster.
+    /// Returns the number that identifies `stage` in messages between nodes. That number is the stage's position in this ceremony, from 0.
+    /// If this ceremony skips the stage, the position is taken from the ceremony for creating a cluster.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

@@ -26,8 +26,9 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
-    /// The public key of a member's new share. The message names no validator, so the receiver finds the validator by looking the key up
-    /// among the expected keys. An operator that is leaving sends `None` once per validator, and the receiver only counts those messages.
+    /// The public key of a member's new share. The message does not name the validator. To find the validator, the receiver compares the
+    /// key with the keys that it expects. A departing operator sends `None` once per validator. The receiver only counts these `None`
+    /// messages.
     ShareKey(Option<[u8; 48]>),
 }
 
@@ -49,7 +50,7 @@ pub struct Deals {
 /// An encrypted share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deal {
-    /// The member that receives the share, as its new share number minus one.
+    /// The member that receives the share. The value is the member's new share number minus one.
     pub member: u32,
     /// An ephemeral public key, the ciphertext and its tag.
     pub sealed: [u8; 96],
@@ -58,7 +59,7 @@ pub struct Deal {
 /// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
-    /// The member that sends the responses, as its new share number minus one.
+    /// Identifies the member that sends the responses. The value is that member's new share number minus one.
     pub member: u32,
     /// One response for each dealer.
     pub responses: Vec<Response>,

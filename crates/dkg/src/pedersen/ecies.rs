@@ -1,7 +1,7 @@
 //! Encrypts a share for one member: ECIES over G1 (docs/protocol/wire.md 6.5).
 //!
-//! The output is `R(48) ‖ ciphertext(32) ‖ tag(16)`, where `R` is an ephemeral public key and the cipher is AES-256-GCM. Key and nonce are
-//! derived with HKDF-SHA256 from the Diffie-Hellman secret of `R` and the member's key.
+//! The output is `R(48) ‖ ciphertext(32) ‖ tag(16)`, where `R` is an ephemeral public key and the cipher is AES-256-GCM. Diffie-Hellman
+//! between `R` and the member's key gives a shared secret. HKDF-SHA256 derives the AES key and the nonce from that secret.
 
 use aes_gcm::{AeadInOut, Aes256Gcm, KeyInit};
 use bls::{Error, PublicKey, SecretKey};

@@ -37,7 +37,7 @@ pub(super) struct Instance {
     sent: Vec<Arc<PedersenMessage>>,
     keys: Option<Keys>,
     is_settled: bool,
-    /// Whether all operators have completed this validator, so that only the keys are still kept.
+    /// Whether all operators have finished the protocol for this validator. From then on, only the keys are kept.
     is_finished_by_all: bool,
 }
 
@@ -55,7 +55,7 @@ impl Instance {
         }
     }
 
-    /// If this node is a dealer, draws its polynomial and sends the commitment and the encrypted shares.
+    /// If this node is a dealer, generates its random polynomial. Then sends the commitment and the encrypted shares.
     pub(super) fn begin(
         &mut self,
         plan: &Plan,
@@ -141,8 +141,8 @@ impl Instance {
             return Ok(());
         }
         let accusations = self.received.accusations();
-        // A dealer answers each complaint by revealing a share, and a threshold of shares would expose the dealer's secret. So the ceremony
-        // fails if a threshold of members complain about one dealer.
+        // A dealer answers each complaint by revealing a share. Revealing `threshold` shares would expose the dealer's secret. So the
+        // ceremony fails if that many members complain about one dealer.
         if let Some((dealer, _)) =
             accusations.iter().find(|(_, accusers)| accusers.len() >= plan.threshold().into())
         {
@@ -188,8 +188,8 @@ impl Instance {
         self.send(plan, PedersenMessage::Responses(message), out);
     }
 
-    /// Reveals the shares of the members that have complained about us. `accusers` must be fewer than the threshold, or the revealed shares
-    /// would expose our secret.
+    /// Reveals the shares that we dealt to `accusers`, the members that have complained about us. Their number must be below the threshold,
+    /// or the revealed shares would expose our secret.
     fn send_justifications(
         &mut self,
         plan: &Plan,
@@ -215,7 +215,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Checks that each accused dealer has revealed valid shares. If this node has complained, it adopts the revealed share.
+    /// Checks that each accused dealer has revealed valid shares. If this node is one of the accusers, it uses the share that the dealer
+    /// revealed for it.
     fn check_justifications(
         &mut self,
         plan: &Plan,
@@ -226,8 +227,8 @@ impl Instance {
             let deal = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").content;
             for member in accusers {
                 let Some(share_bytes) = revealed.get(&member_number(plan, *member)) else {
-                    // The dealer has not answered this member's complaint. Blame neither of them, because the member may have sent the
-                    // complaint to us but not to the dealer.
+                    // The dealer has not answered this member's complaint. But the member may have sent the complaint to us and not to the
+                    // dealer. So blame neither of them.
                     return Err(Failure {
                         culprits: Vec::new(),
                         cause: Cause::UnansweredComplaint(*dealer, *member),

@@ -98,7 +98,8 @@ impl Received {
         accusations
     }
 
-    /// Returns the operators that the earliest incomplete round is waiting for. The rounds are deals, responses and justifications.
+    /// Finds the earliest incomplete round, and returns the operators that this round is waiting for. The rounds are deals, responses and
+    /// justifications.
     pub(super) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let dealers = self.deals.missing(plan.dealers());
         if !dealers.is_empty() {
@@ -182,7 +183,8 @@ fn own_share(
     ecies::decrypt(&deal.sealed, decryption_key).filter(|share| commitment.confirms(share_index, share))
 }
 
-/// Returns the dealers that the member accuses. The member accuses a dealer by complaining about it, or by leaving out its approval.
+/// Returns the dealers that the sender of `responses` accuses. A dealer counts as accused if the responses contain a complaint about that
+/// dealer, or no approval.
 fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result<Vec<PeerIndex>, Cause> {
     let dealers = plan.dealers();
     let is_dealer = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);
@@ -199,7 +201,7 @@ fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result
     Ok(dealers.into_iter().filter(|dealer| !is_approved(*dealer)).collect())
 }
 
-/// Returns a member's number on the wire, which is its share number minus one. Returns `u32::MAX` for an operator that is no member.
+/// Returns the number that identifies a member in messages: its share number minus one. Returns `u32::MAX` if the operator is not a member.
 pub(super) fn member_number(plan: &Plan, member: PeerIndex) -> u32 {
     plan.share_of(member).map_or(u32::MAX, |share| u32::from(share.number()) - 1)
 }

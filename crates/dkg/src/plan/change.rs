@@ -38,7 +38,7 @@ pub struct RunningCluster {
 /// A change of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Add validators, one for each pair of addresses. Existing shares stay.
+    /// Add validators, one for each pair of addresses. The existing key shares do not change.
     AddValidators(Vec<ValidatorAddresses>),
     /// New shares for the same operators.
     Reshare,
@@ -48,7 +48,7 @@ pub enum Change {
     RemoveOperators {
         /// The operators that leave.
         leaving: Vec<PeerIndex>,
-        /// The leaving operators that still take part, because the remaining operators hold too few shares.
+        /// The leaving operators that still take part in the ceremony. They are needed if the remaining operators hold too few key shares.
         helping: Vec<PeerIndex>,
         /// The signing threshold of the new cluster. `None` selects the quorum of the remaining operators.
         threshold: Option<u8>,
@@ -256,8 +256,8 @@ impl Outcome {
         Ok(Outcome { new_definition, nodes, joining: new_positions, members })
     }
 
-    /// Returns the new definition and the roles in a ceremony that removes the `leaving` operators. `helping` lists those of the leaving
-    /// operators that still take part in the ceremony.
+    /// Returns the new cluster definition and the ceremony roles for removing the `leaving` operators. Some of these operators may still
+    /// take part in the ceremony. `helping` lists those who do.
     fn of_removal(
         before: &Definition,
         (leaving, helping): (&[PeerIndex], &[PeerIndex]),
@@ -288,8 +288,8 @@ impl Outcome {
     }
 }
 
-/// Returns the threshold after operators are added. If the old threshold is below the safe minimum for the larger cluster, it is raised to
-/// that minimum. Charon nodes cannot raise the threshold, so with Charon that case is an error.
+/// Returns the threshold after operators are added. The threshold is raised to the larger cluster's safe minimum, if necessary. Charon
+/// nodes cannot raise the threshold, so with Charon a threshold below that minimum is an error.
 fn threshold_after_adding(
     operators: usize,
     threshold: u8,
@@ -330,7 +330,7 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     Ok(())
 }
 
-/// Prepares a changed definition for the new lock, and checks it as a starting node would.
+/// Prepares a changed definition for the new lock, and runs the checks that a node runs at startup.
 ///
 /// The wallets' signatures covered the old definition, so they are removed. Each operator's entry keeps only its ENR.
 fn finalize_definition(mut definition: Definition) -> Result<Definition, ChangeError> {
@@ -339,8 +339,8 @@ fn finalize_definition(mut definition: Definition) -> Result<Definition, ChangeE
         *operator = OperatorEntry { enr: std::mem::take(&mut operator.enr), ..OperatorEntry::default() };
     }
     let definition = definition.with_hashes()?;
-    // Both calls repeat the checks of a starting node. The first fails if the threshold is unsafe. The second fails if the definition
-    // still requires a wallet's signature.
+    // These two calls repeat the checks that a node runs at startup. The first fails if the threshold is unsafe. The second fails if the
+    // definition still requires a wallet's signature.
     definition.signing_threshold()?;
     definition.check_signatures()?;
     Ok(definition)

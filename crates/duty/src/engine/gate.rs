@@ -29,8 +29,8 @@ enum RequestVerdict {
 }
 
 impl Engine {
-    /// Requests the ledger's permit for the decided value, if the gate allows it. No signature of the value leaves the node before the
-    /// permit is on disk.
+    /// If the gate allows signing, asks the ledger for a permit to sign the decided value. No signature of the value leaves the node before
+    /// the permit is on disk.
     pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
@@ -56,14 +56,15 @@ impl Engine {
 
     /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
     ///
-    /// If the request has to wait until the node can sign again, sets `has_withheld`, so that the engine retries then.
+    /// Sets `has_withheld` if the request waits because the node cannot sign at present. The engine then retries once the node can sign
+    /// again.
     fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);
         }
         if let Some(reason) = self.reason_to_doubt_source(duty, out) {
-            // `has_withheld` is not set here, because this request has its own retry: the beacon nodes' next report of checkpoints.
+            // This request is retried anyway when the beacon nodes next report their checkpoints. So `has_withheld` is not set here.
             return RequestVerdict::Wait(reason);
         }
         if let Err(reason) = self.rollback.check_signing(items) {
@@ -76,13 +77,13 @@ impl Engine {
             self.has_withheld = true;
             return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
         }
-        // Without a restore, the doppelganger check lasts for whole epochs, longer than this duty can wait. Refuse the duty.
+        // If the node was not restored, the doppelganger check lasts for whole epochs. This duty cannot wait that long, so refuse it.
         RequestVerdict::Closed(
             items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
         )
     }
 
-    /// Returns why this node signs no attestation and no block at all, whatever its ledger has permitted.
+    /// Returns why this node has stopped signing all attestations and blocks, even those that its ledger has permitted.
     fn halt_reason(&self) -> Option<Reason> {
         if self.brake.is_engaged() {
             return Some(Reason::Brake);
@@ -96,8 +97,8 @@ impl Engine {
 
     /// Halts or resumes the signing of attestations and blocks.
     ///
-    /// Pass true while more than f peers announce key shares from a lock that this node does not know. The cluster may have replaced this
-    /// node's shares, so signing halts. When signing resumes, the withheld requests are retried.
+    /// Pass `true` while more than f peers announce key shares from an unknown cluster lock. The cluster may have replaced this node's
+    /// shares, so signing halts. When signing resumes, the withheld requests are retried.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -105,11 +106,11 @@ impl Engine {
         }
     }
 
-    /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source checkpoint, or have not
-    /// confirmed it. In the second case, the beacon nodes are asked for their checkpoints.
+    /// Returns why this node must not sign a decided attestation yet. Either our beacon nodes contradict the source checkpoint, or they
+    /// have not confirmed it. In the second case, this function asks them for their checkpoints.
     ///
-    /// A quorum can decide a source that this node never checked. Refusing helps only if threshold > quorum; otherwise that quorum can sign
-    /// without us.
+    /// A quorum can agree on a source checkpoint that this node never checked. Refusing to sign helps only if the threshold is above the
+    /// quorum. Otherwise, the quorum can sign without us.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -139,8 +140,7 @@ impl Engine {
         }
     }
 
-    /// Handles the ledger's response to a request for a permit, which may be a refusal. Then answers the validator client's waiting
-    /// requests.
+    /// Handles the ledger's response, which grants or refuses a permit. Then answers the pending requests of the validator client.
     pub(super) fn handle_permit_response(
         &mut self,
         duty: Duty,
@@ -163,7 +163,7 @@ impl Engine {
         if response.is_ok() {
             self.note_time(duty, |times| &mut times.permitted);
         }
-        // Another process of this node may have signed a conflicting message for some validators. The permit is revoked for these.
+        // Revoke the permit for a validator if another process of this node may have signed a conflicting message for that validator.
         let conflicting_keys =
             response.as_ref().map(|permit| self.keys_in_conflict(permit)).unwrap_or_default();
         let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
@@ -179,7 +179,8 @@ impl Engine {
         key: &GroupKey,
         signing_root: Root,
     ) -> Result<(), Reason> {
-        // A doppelganger check or a slashing also blocks some unslashable kinds, so test this before the early return.
+        // A doppelganger check or a slashing also stops some duties that are not slashable. So this test must come before the early return
+        // for those duties.
         if let Some(reason) = self.holds_back(duty.kind) {
             return Err(reason);
         }
@@ -193,7 +194,7 @@ impl Engine {
         permit_status.allows(key, signing_root)
     }
 
-    /// Returns the reason, if any, to hold back this non-slashable duty's signatures right now.
+    /// Returns why the signatures for this non-slashable duty must be held back right now, or `None` if they need not be.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
@@ -221,8 +222,8 @@ impl Engine {
         }
     }
 
-    /// Returns the validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
-    /// before it learned of that process.
+    /// Another process may have signed messages that conflict with this permit. Returns the affected validators. The ledger granted the
+    /// permit before it learned of that process.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()

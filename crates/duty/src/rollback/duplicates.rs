@@ -1,10 +1,10 @@
-//! Detects peers that run twice, which means two processes with one node key.
+//! Detects a peer that runs twice, as two processes with the same node key.
 //!
 //! After a restart, late messages of the old process must not look like a second process. So this node puts a timestamp into each reply,
 //! and the peer's next query repeats that timestamp. Only a process that was running at that time can know the timestamp.
 //!
-//! A process was therefore running from the first to the last timestamp that it has repeated. Two processes ran at once if these spans
-//! overlap.
+//! So a process was running at least from its first repeated timestamp to its last one. If the time spans of two processes overlap, both
+//! ran at once.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use qbft::{PeerIndex, Time};
 
 use super::{InstanceId, WatermarkQuery};
 
-/// The most processes that are tracked for one peer. Beyond that, the process that has been silent longest is dropped.
+/// The maximum number of processes to track per peer. If there are more, the process with the longest silence is forgotten.
 const MAX_PROCESSES: usize = 4;
 
 /// The running processes of all peers.
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
     processes_by_peer: BTreeMap<PeerIndex, Vec<Process>>,
-    /// A process that has been silent for this long, in nanoseconds, has ended.
+    /// A process counts as ended after this many nanoseconds of silence.
     timeout_ns: i64,
 }
 
@@ -28,7 +28,8 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The first and last of our reply timestamps that this process has echoed. It was provably running between them.
+    /// The process echoes the timestamps of our replies. These are the first and the last timestamp that it has echoed. The process was
+    /// provably running between those two times.
     running_span: Option<(Time, Time)>,
 }
 
@@ -40,8 +41,8 @@ impl DuplicateDetector {
     /// Notes which process sent the query.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         let processes = self.processes_by_peer.entry(peer).or_default();
-        // A query echoes the timestamp of this node's last reply, which proves that the sender was running at that time. A timestamp in the
-        // future cannot come from this node, and is ignored.
+        // A query echoes the timestamp of this node's last reply. The echo proves that the querying process was running at that time. A
+        // timestamp in the future cannot come from this node, and is ignored.
         let echo = query.echo.filter(|echo| *echo <= now);
         if let Some(known) = processes.iter_mut().find(|known| known.id == query.instance) {
             known.last_query_at = now;
@@ -63,7 +64,7 @@ impl DuplicateDetector {
         });
     }
 
-    /// Of the peer's other processes that run at the same time as `id`, returns the oldest.
+    /// Looks for other processes of the peer that run at the same time as process `id`. Returns the oldest one.
     pub(crate) fn other_process_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
         let processes = self.processes_by_peer.get(&peer)?;
         let this = processes.iter().find(|known| known.id == *id)?;
@@ -112,7 +113,7 @@ fn is_recent(last: Time, now: Time, timeout_ns: i64) -> bool {
     now.0.saturating_sub(last.0) < timeout_ns
 }
 
-/// Extends the span in which a process is known to have run, so that it includes `echo`.
+/// Extends the time span `known` to include `echo`. The span is the period in which a process is known to have run.
 fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
     known.map_or((echo, echo), |(first, last)| (first.min(echo), last.max(echo)))
 }

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 
 use qbft::{PeerIndex, Time};
 
-/// The links to peers, derived from their queries. Connections are no evidence, because a connection may be dead long before either
-/// side notices.
+/// The links to peers. A connection may be dead long before either side notices. So only a peer's queries show that its link is alive.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// The longest pause between two queries that does not break a link.
+    /// A link counts as broken if the pause between two queries is longer than this.
     longest_pause_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
@@ -24,25 +23,28 @@ struct Link {
 impl Links {
     /// Creates a tracker that has heard no peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
-        // Peers query every half slot, and resend the last slot's signatures after a break. So a silence of up to 1.5 slots loses nothing.
+        // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So no signature is missed if a
+        // peer is silent for up to 1.5 slots.
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
-    /// Notes that a query has arrived from the peer. The query extends the peer's link, or starts a new link if the peer was silent for too
-    /// long.
+    /// Records that a query has arrived from the peer. A *link* is a period in which the peer's messages arrive without a gap. If the peer
+    /// was silent for too long, a new link starts. Otherwise the current link continues.
     pub(crate) fn hear(&mut self, peer: PeerIndex, now: Time) {
         let since = self.since(peer, now).unwrap_or(now);
         self.links.insert(peer, Link { since, last_heard: now });
     }
 
-    /// Takes over the links of this node's previous process after a short restart. `linked_since` has the start of each peer's link.
+    /// Takes over the links of this node's previous process after a short restart. `linked_since` holds the time when each peer's link
+    /// began.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_heard: now });
         }
     }
 
-    /// Returns since when the peer's queries have arrived without a gap, or `None` if the peer has been silent for too long.
+    /// Returns when the peer's current link began. A link is a series of queries without a gap. Returns `None` if the peer has been silent
+    /// for too long.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_heard.0);

@@ -1,4 +1,4 @@
-//! Whether this node itself runs twice, according to its peers' reports.
+//! Uses the peers' reports to detect whether two processes of this node are running.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 
 use super::InstanceId;
 
-/// For how many slots a peer's report of a second process counts.
+/// A peer can report that this node runs twice. Such a report expires after this many slots.
 pub(super) const REPORT_TIMEOUT_SLOTS: i64 = 2;
 
 /// Whether this node runs twice, according to its peers' reports.
@@ -17,9 +17,9 @@ pub enum DuplicateStatus {
     Single,
     /// Between 1 and f peers report a second process. All of these peers may be lying.
     Unconfirmed,
-    /// This node runs twice, and this process is the older of the two. This process continues to sign.
+    /// Two processes are running as this node. This process is the older one, and continues to sign.
     Older,
-    /// This node runs twice, and this process is the newer of the two. This process signs nothing slashable.
+    /// This node is running as two processes, and this process is the newer one. It signs no blocks and no attestations.
     Newer,
 }
 
@@ -30,8 +30,8 @@ pub(crate) struct OwnDuplicates {
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. Reports can stop
-    /// merely because a peer restarted, while the older process is still running.
+    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer's restart can
+    /// end those reports even though the older process is still running.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -48,8 +48,8 @@ impl OwnDuplicates {
         }
     }
 
-    /// Records a peer's reply. `other` is a second process of this node, if the peer sees one. If the peer sees none, its earlier report is
-    /// withdrawn.
+    /// Records a peer's reply. If the peer sees a second process of this node, `other` is that process's ID. `None` withdraws the peer's
+    /// earlier report.
     pub(crate) fn note_reply(&mut self, peer: PeerIndex, other: Option<InstanceId>, now: Time) {
         match other {
             Some(other) if other != self.me => {
@@ -67,11 +67,11 @@ impl OwnDuplicates {
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
         // Of two processes, the older one sorts first.
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
-        // Up to `self.faults` peers may lie, so it takes one more report than that.
+        // Up to `self.faults` peers may lie, so require reports from more peers than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // This process must not sign while an older one runs. Stay silent for one slot after the latest report: a shorter gap may only
-            // mean that a reporting peer is restarting.
+            // This process must not sign while an older one runs. The reports may pause briefly just because a peer is restarting. So stay
+            // silent for one slot after the latest report.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));
@@ -98,7 +98,8 @@ impl OwnDuplicates {
         self.status == DuplicateStatus::Newer
     }
 
-    /// Whether this node is known to run twice. Reports of at most f peers are not enough for that.
+    /// Whether two processes of this node are known to be running. Up to f peers may lie, so more than f peers must report the other
+    /// process.
     pub(crate) fn runs_twice(&self) -> bool {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }
@@ -108,7 +109,7 @@ impl OwnDuplicates {
         self.reports.keys().copied().collect()
     }
 
-    /// Returns the oldest other process of this node that any peer reports.
+    /// Peers can report that another process runs as this node. Returns the oldest such process.
     pub(crate) fn other(&self) -> Option<InstanceId> {
         self.reports.values().map(|(other, _)| *other).min()
     }

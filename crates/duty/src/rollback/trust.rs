@@ -4,16 +4,16 @@
 //! an old copy. A starting node therefore asks each peer: "What are my highest signatures that you have seen?" The answer is the peer's
 //! *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or below a floor.
 //!
-//! A claim may be false. So one peer's claim can raise the target and slot floors no higher than an earlier process could have signed. A
-//! false claim then costs at most the duties of the epoch in which the node started. A higher floor takes the claims of f + 1 peers, at
-//! least one of which is honest.
+//! A claim may be false. So a single peer can raise the floors for target epoch and slot only up to a limit. The limit is what an earlier
+//! process of this node could have signed. A false claim then costs at most the duties of the epoch in which the node started. A higher
+//! floor requires claims from f + 1 peers. At least one of those peers is honest.
 //!
-//! A floor of the source epoch always needs f + 1 peers. The ledger refuses attestations with a lower source, so a false floor would block
-//! attestations until the chain finalizes that epoch.
+//! Raising the floor for the source epoch always requires f + 1 peers. The ledger refuses attestations with a lower source, so a false
+//! floor would block attestations until the chain finalizes that epoch.
 //!
 //! A signature can be *lost*: missing from both the ledger and the claims. A lost signature is older than this process. If an honest peer
-//! has received all our messages since time T, a lost signature is also older than T. [`FormerSignatures`] converts the earlier of T and
-//! this process's start to an epoch and a slot, and the node signs only later ones.
+//! has received all our messages since time T, a lost signature is also older than T. The node takes T or the start of this process,
+//! whichever is earlier. [`FormerSignatures`] converts that time to an epoch and a slot. The node signs only for later epochs and slots.
 
 mod clearance;
 mod floor_write;
@@ -34,7 +34,7 @@ use super::Watermarks;
 use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
-/// How long to wait before raising the floors again after the ledger failed to write.
+/// If the ledger fails to write the raised floors, the write is retried after this delay.
 const RETRY_MS: i64 = 500;
 
 /// The number of other nodes in the cluster, and how many nodes may be faulty.
@@ -52,24 +52,24 @@ pub(crate) struct Trust {
     began: Time,
     /// Why the ledger is trusted, or `None` while it is not trusted.
     trust_reason: Option<TrustReason>,
-    /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
-    /// again and again.
+    /// Each peer's claim: the highest signatures that the peer has seen from this node. Only a peer's first claim counts, so a Byzantine
+    /// peer cannot raise the floors again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// For each peer, the time since which it has been running and recording this node's signatures. A peer is left out if its clock
-    /// disagrees with the local clock.
+    /// When each peer's current recording of this node's signatures began. The peer has been running since then. A peer is left out if its
+    /// clock disagrees with the local clock.
     recording_since: BTreeMap<PeerIndex, Time>,
-    /// For each peer, the time since which it has received this node's messages without a gap. Peers with an older release are left out.
+    /// For each peer, a start time: since then, the peer has received every message of this node. Peers on an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The peers' claims include every signature that this node made after this time. The claims are stored, so this stays true if a peer
-    /// restarts or changes its reply.
+    /// Every signature that this node made after this time is covered by the peers' claims. This node stores the claims, so the time stays
+    /// valid even if a peer restarts or changes its reply.
     peers_vouched_since: Option<Time>,
-    /// The latest time at which this node's earlier processes can have ended. A lone peer's report of a later signature is capped to it.
-    /// `None` until the peers confirm our clock, since a slow clock would set the cap too low.
+    /// All earlier processes of this node had ended by this time. If only one peer reports a later signature, that report is capped at this
+    /// time. A slow clock would set the cap too low, so this is `None` until the peers confirm our clock.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer claims a source epoch that neither the ledger nor f + 1 peers confirm. The claim could be a lie, so it is not stored.
-    /// It could also be honest, so the peers' replies alone cannot make the ledger trusted.
+    /// Whether a peer has claimed an unconfirmed source epoch. Confirmation must come from the ledger or from f + 1 peers. The claim could
+    /// be a lie, so it is not stored. But it could also be true, so the peers' replies are not enough to trust the ledger.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -83,12 +83,12 @@ pub(crate) struct Trust {
 pub(crate) struct Found {
     /// The validators for which peers have seen signatures that the ledger lacked.
     pub(crate) behind: Vec<Behind>,
-    /// The peers that have reported signatures of this node which its ledger lacked.
+    /// The peers whose reports showed that the ledger lacked some of this node's signatures.
     pub(crate) claimants: Vec<PeerIndex>,
 }
 
 impl Trust {
-    /// Starts the rollback check at the time `began`. `reason` is a reason to trust the ledger from the start, if there is one.
+    /// Starts the rollback check at the time `began`. If `reason` is `Some`, the ledger is trusted from the start.
     pub(crate) fn new(size: ClusterSize, began: Time, reason: Option<TrustReason>) -> Trust {
         Trust {
             size,
@@ -126,7 +126,7 @@ impl Trust {
         }
     }
 
-    /// Returns the peers that have reported what they saw of this node.
+    /// Returns the peers that have reported which of this node's signatures they have seen.
     pub(crate) fn answered(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
@@ -136,7 +136,7 @@ impl Trust {
         !self.claims.contains_key(&peer)
     }
 
-    /// Whether the peer does not support the protocol of the rollback check.
+    /// Whether the peer lacks support for the protocol of the rollback check.
     pub(crate) fn lacks_support(&self, peer: PeerIndex) -> bool {
         self.unsupported.contains(&peer)
     }
@@ -153,7 +153,8 @@ impl Trust {
         }
     }
 
-    /// Stores since when the peer has missed none of this node's messages. `None` if the peer's release does not report that.
+    /// Records that the peer has received all of this node's messages since the time `since`. That time is `None` if the peer's release
+    /// does not report it.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -165,10 +166,9 @@ impl Trust {
         }
     }
 
-    /// Returns the time since which the peer claims to have seen everything that this node signed.
+    /// The peer claims to have seen all of this node's signatures since a certain time. Returns that time.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
-        // The peer sees our signatures only while it is recording and linked to us. So use whichever began later: the recording or the
-        // link.
+        // To see our signatures, the peer must both be recording and be connected to us. So use the later of the two start times.
         let recording_since = *self.recording_since.get(peer)?;
         let Some(&linked_since) = self.linked_since.get(peer) else {
             // Older releases do not report gaps in their link to us, so use the peer's `recording_since`.
@@ -177,17 +177,18 @@ impl Trust {
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node was possibly signing up to this moment.
+    /// Notes that another process of this node may have been signing until now.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
-    /// claim shows signatures that this process did not send, schedules a raise of the floors, because the ledger might lack them.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. The claim
+    /// may show signatures that this process did not send. The ledger might lack those signatures, so this method then schedules a write
+    /// that raises the floors.
     ///
-    /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. Returns true if the claim had to be
-    /// capped, which shows that it was false.
+    /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. A claim above `limit` cannot be correct.
+    /// Returns whether the claim had to be capped.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -206,7 +207,7 @@ impl Trust {
             if possible != highest {
                 exceeds_limit = true;
             }
-            // Signatures of this very process are no evidence of another process, so they are left out.
+            // Leave out the signatures that this process has sent. They are no evidence of another process.
             let by_other_process = match sent_by_this_process.get(&key) {
                 Some(sent) => possible.beyond(*sent),
                 None => possible,
@@ -224,20 +225,21 @@ impl Trust {
         exceeds_limit
     }
 
-    /// Notes that the peer does not support the protocol of the rollback check, unless the peer has already sent its claim.
+    /// Notes that the peer does not support the rollback check. Does nothing if the peer has already sent its claim.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.awaits_claim_of(peer) {
             self.unsupported.insert(peer);
         }
     }
 
-    /// Forgets that a peer lacked support for the rollback check. Call this when the peer disconnects, because it may come back with a
+    /// Forgets that this peer does not support the rollback check. Call this when the peer disconnects, because it may come back with a
     /// newer release.
     pub(crate) fn note_disconnect(&mut self, peer: PeerIndex) {
         self.unsupported.remove(&peer);
     }
 
-    /// Forgets which signatures the peers claim to have seen, and which period these claims cover. The next queries ask every peer again.
+    /// Forgets the peers' claims about this node's signatures, and the period that each claim covers. The next queries ask every peer
+    /// again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;
@@ -245,8 +247,8 @@ impl Trust {
 
     /// Distrusts the ledger again, and restarts the check as if the node had started now.
     ///
-    /// Forgets the peers' claims and everything derived from them: why the ledger was trusted, how recent a lost signature can be, and any
-    /// dispute.
+    /// Forgets the peers' claims and all conclusions from them. That includes the reason for trusting the ledger, the upper bound on lost
+    /// signatures, and any dispute.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
         // Assume, as on startup, that another process was signing up to this moment.
@@ -267,7 +269,8 @@ impl Trust {
         }
         self.peers_vouched_since =
             earliest(self.peers_vouched_since, self.claims_complete_since(now, window));
-        // Every signature since `known_since` is known. Until there is such a time, the wait for older ones cannot start, so reset it.
+        // All signatures made after `known_since` are known. Older signatures may be lost, so the node has to wait them out. Without a
+        // `known_since`, that wait cannot start and is reset.
         let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
@@ -303,14 +306,14 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // After the wait, a floor is needed only if a lost attestation could be for the previous epoch or later, which the chain still
-        // accepts.
+        // The chain still accepts attestations for the previous epoch or later. After the wait, a floor is needed only if a lost
+        // attestation could be that recent.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
             return true;
         }
-        // An unconfirmed clock could give a wrong floor. `None` blocks all signing.
+        // A floor computed from an unconfirmed clock could be wrong. So block all signing by setting `lost_bound` to `None`.
         if !is_clock_confirmed {
             self.lost_bound = None;
             return false;
@@ -320,16 +323,19 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the time since which all of this node's signatures are known, from the ledger or from a peer's claim.
+    /// Returns the time from which no signature of this node is missing. Every later signature is in the ledger or is covered by a peer's
+    /// claim.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        // The peers' claims include every signature since `peers_vouched_since`, unless a claim is disputed.
+        // The peers have reported all signatures that we made after `peers_vouched_since`. Do not rely on that if a peer's claim is
+        // disputed.
         let reported_since = if self.is_disputed { None } else { self.peers_vouched_since };
-        // The ledger has every signature made after the previous process ended. That end time is known only once the clock is confirmed.
+        // The ledger contains all signatures since the end of the previous process. That end time is known only once the clock is
+        // confirmed.
         let previous_end = clock_confirmed_at.and_then(|at| self.previous_process_end(at, now, window));
         earliest(reported_since, previous_end)
     }
@@ -343,8 +349,8 @@ impl Trust {
         }
     }
 
-    /// Returns the time since which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
-    /// or during the short grace period for the remaining peers.
+    /// Returns a time T. The peers' claims cover everything that this node has signed since T. Returns `None` while too few peers have
+    /// replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -352,12 +358,13 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // The claims cover everything since an honest peer began to get all our messages, or since all peers began recording, whichever is
-        // earlier.
+        // The claims cover all our signatures from the earlier of two times. One is when an honest peer began to receive all our messages.
+        // The other is when the last peer began recording.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns the earliest time since which f + 1 peers, so at least one honest peer, claim to have seen all our signatures.
+    /// Each peer claims to have seen all our signatures since some time. Returns the earliest time that f + 1 of these claims cover. At
+    /// least one of those f + 1 peers is honest.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -365,9 +372,9 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time since which every peer has been recording our signatures, or `None` if that is unknown for any peer.
+    /// Returns the time when the last peer began to record our signatures. Returns `None` unless every peer's start time is known.
     ///
-    /// A later signature is on record if it has reached even one honest peer, so broken links to the other peers do not matter.
+    /// After that time, a signature is recorded if it reaches even one honest peer. So broken links to the other peers do not matter.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -377,32 +384,32 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time by which the previous process is assumed to have ended. If the clock was behind at startup, that time can be later
-    /// than `assumed_process_end`.
+    /// Returns the time by which the previous process is assumed to have ended. Unlike `assumed_process_end`, this allows for a clock that
+    /// was behind at startup, so the result can be later.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        // After two epochs, a slow clock at startup no longer matters: the previous process's duties have expired.
+        // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was slow at startup.
         let have_duties_expired = now >= after(assumed_end, 2 * window.epoch_ns());
         if have_duties_expired {
             return Some(assumed_end);
         }
-        // An unconfirmed clock might have been slow. So take `clock_confirmed_at` minus one slot as the earliest end of the previous
-        // process.
+        // The clock might have been slow until it was confirmed. So assume that the previous process ran at least until one slot before
+        // `clock_confirmed_at`.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns when this node's previous process is assumed to have ended.
+    /// Returns the assumed end time of this node's previous process.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
             // Either the cluster tolerates a duplicate process, or enough peers have replied and none saw one. So assume that the previous
-            // process ended at our start.
+            // process ended when this process started.
             return Some(self.began);
         }
-        // Too few peers have replied to confirm that the previous process has ended. Assume that it ended one epoch after this process
-        // began, and wait one more epoch before relying on that.
+        // Too few peers have replied to confirm that the previous process has ended. Assume that it ended one epoch after our start. Rely
+        // on this assumption only once two epochs have passed since our start.
         if now < after(self.began, 2 * window.epoch_ns()) {
             return None;
         }
@@ -416,8 +423,8 @@ impl Trust {
         after(self.began, grace_ns)
     }
 
-    /// Returns each validator's new floor, if a write to the ledger is due, and marks that write as under way. The caller must write the
-    /// floors, and pass the outcome to [`Trust::finish_raising`].
+    /// If it is time to write new floors to the ledger, returns each validator's floor. The write then counts as in progress. The caller
+    /// must write the floors, and pass the outcome to [`Trust::finish_raising`].
     ///
     /// Call this only while the peers' clocks agree with the local clock, because the floors depend on `now`.
     pub(crate) fn take_floors(
@@ -426,14 +433,15 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // Earlier processes ended before this method was first called. Record that time before any early return.
+        // This node's earlier processes ended before the first call of this method. Record the time of that call before any early return.
         let earlier_processes_ended_by = *self.earlier_processes_ended_by.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
             return None;
         }
         self.floor_write = FloorWrite::UnderWay;
-        // Cap a single peer's claim at the highest slot and target that the earlier processes could have signed.
+        // Compute the highest slot and target epoch that this node's earlier processes could have signed. A single peer's claim counts only
+        // up to these limits.
         let single_peer_limit = highest_signable_by(earlier_processes_ended_by, window);
         let mut floors = Vec::new();
         for key in validators {
@@ -445,8 +453,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether some peer claims an unconfirmed source epoch for the validator. A source is confirmed if the ledger has one at least as
-    /// high, or if f + 1 peers claim one at least as high.
+    /// Whether some peer claims an unconfirmed source epoch for the validator. To confirm a source epoch, the ledger or f + 1 peers must
+    /// show that epoch or a later one.
     fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -459,8 +467,8 @@ impl Trust {
     ///
     /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
     ///
-    /// Raising the source always needs f + 1 peers. A false source would stop attestations until that epoch is final; a false target costs
-    /// only one epoch.
+    /// Raising the source always needs f + 1 peers. A false source epoch would stop attestations until that epoch is final. A false target
+    /// epoch costs only one epoch of attestations.
     fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -472,7 +480,8 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest claim. One peer is believed up to `limit`; a higher value needs f + 1 peers.
+    /// Returns the highest claim that can be believed. Up to `limit`, the claim of a single peer is enough. A value above `limit` needs the
+    /// claims of f + 1 peers.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);
@@ -482,7 +491,8 @@ impl Trust {
         }
     }
 
-    /// Returns the highest source epoch that f + 1 peers claim for the validator, or epoch 0. At least one of these peers is honest.
+    /// Returns the highest source epoch that f + 1 peers claim for the validator. At least one of these peers is honest. With too few
+    /// claims, returns epoch 0.
     fn agreed_source(&self, key: &GroupKey) -> Epoch {
         let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
         self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))
@@ -510,7 +520,7 @@ impl Trust {
         // If the required floors have risen during the write, they have to be written too.
         let needs_second_write = self.floor_write == FloorWrite::UnderWayAndDue;
         self.floor_write = if needs_second_write { FloorWrite::Due(now) } else { FloorWrite::Done };
-        // Record a dispute if a peer claims a source epoch above the ledger's and too few other peers confirm it.
+        // A peer may claim a higher source epoch than the ledger has. If too few other peers confirm that claim, record a dispute.
         if possibly_behind.iter().any(|validator| self.has_unconfirmed_source(validator)) {
             self.note_dispute(now, window);
         }
@@ -519,8 +529,8 @@ impl Trust {
 
     /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
     ///
-    /// A dispute in the check's first two epochs revokes trust in the ledger, which might lack an attestation. Later, that attestation is
-    /// too old to conflict with new ones.
+    /// A dispute means that the ledger might lack an attestation. So during the first two epochs of the rollback check, a dispute revokes
+    /// trust in the ledger. After that, the missing attestation is too old to conflict with new ones.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -528,7 +538,8 @@ impl Trust {
         }
     }
 
-    /// Returns the validators for which the ledger certainly lacks a signature that a peer reported, and the peers that reported it.
+    /// Finds signatures that peers have reported and that are certainly missing from the ledger. Returns the affected validators and the
+    /// reporting peers.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -559,7 +570,8 @@ impl Trust {
     }
 }
 
-/// Whether a peer claims a higher source, target or slot than the ledger had before its floors were raised.
+/// Whether a peer claims a higher source, target or slot than the ledger had. The comparison uses the ledger's values from before its
+/// floors were raised.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)

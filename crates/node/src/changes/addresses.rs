@@ -1,8 +1,9 @@
 //! Keeps the peers' addresses correct when operators join or leave.
 //!
-//! `--p2p-peers` names operators by their position, and a change can shift the positions. The node cannot rewrite that flag, whose value
-//! may come from a service unit or a container's environment. So the node keeps a file with two lists. The first has the addresses of new
-//! and moved operators, indexed by their node keys. The second has the flag's outdated entries, which the node ignores.
+//! `--p2p-peers` names operators by their position, and a change can shift the positions. The value of that flag may come from a service
+//! unit or a container's environment, so the node cannot rewrite it. Instead, the node keeps a file with two lists. The first list maps
+//! node keys to addresses, for the operators that have joined or changed position. The second list names the outdated entries of
+//! `--p2p-peers`, which the node ignores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -28,19 +29,19 @@ type ByNode = BTreeMap<String, Vec<String>>;
 struct AddressFile {
     /// The addresses of the operators that have joined or changed their position.
     addresses: ByNode,
-    /// The entries of `--p2p-peers` whose position now belongs to another operator.
+    /// The outdated entries of `--p2p-peers`. Each names an operator by position, but that position now belongs to another operator.
     outdated: BTreeSet<String>,
 }
 
 /// Whether a change has replaced or moved operators since this node was set up. Settings that name operators by position may then be
 /// outdated.
 pub(crate) fn have_operators_changed(config: &Config) -> bool {
-    // Only a change of the operators creates the file of addresses.
+    // The file of peer addresses is created only when the cluster's operators change.
     config.data.path(names::PEER_ADDRESSES).exists()
 }
 
-/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses. But such an entry names its
-/// operator by position, so it is ignored once a change has given that position to another operator.
+/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses. But such an entry identifies
+/// the operator only by position. If a change has given that position to another operator, the entry is ignored.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
@@ -65,7 +66,7 @@ pub(super) fn prepare(
     directory::replace_file(&next_path(config), &json, 0o644)
 }
 
-/// Returns the next lock's address file as JSON, or `None` if the operators do not change.
+/// Builds the JSON file of peer addresses for the next cluster lock. Returns `None` if the operators do not change.
 ///
 /// `fresh_addresses` take precedence over the addresses in the present file.
 pub(super) fn next_file(
@@ -114,8 +115,8 @@ impl AddressFile {
 
     /// Returns the addresses at which to dial the operators. `cli_peers` is the value of `--p2p-peers`.
     ///
-    /// Uses the flag's entries, except the outdated ones. If that leaves an operator without an address, uses the valid addresses that
-    /// `self` stores for that operator.
+    /// The addresses come from `cli_peers`, and outdated entries are skipped. An operator without any remaining entry gets the valid
+    /// addresses stored in `self`.
     fn merge_with_cli(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut addresses: Vec<_> = cli_peers
             .iter()

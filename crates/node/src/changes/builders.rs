@@ -1,4 +1,4 @@
-//! Puts the cluster's list of builders into effect, from a suggestion or from the peers' reports.
+//! Applies the cluster's list of builders. The list comes from a suggestion or from the peers' reports.
 
 use change::builders::{BuilderReport, PeerReports};
 use cluster::builders::{Builder, BuilderList};
@@ -30,8 +30,8 @@ pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(
     Ok(())
 }
 
-/// Stores a list of builders on which the operators have agreed, and uses it from now on. Does nothing unless the list is newer than the
-/// node's.
+/// Stores the list of builders that the operators have agreed on. The node uses this list from now on. Does nothing unless the list is
+/// newer than the node's current list.
 pub(super) fn adopt(context: &Context, list: &BuilderList) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     if *list <= builders.list() {

@@ -34,7 +34,7 @@ const DOPPELGANGER_CHECK_IS_RUNNING: &str =
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
     /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
-    /// sign. It is `None` if the ledger has no such epoch, or could not be asked.
+    /// sign. The field is `None` if the ledger has stored no such epoch, or if the ledger could not be queried.
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
@@ -44,7 +44,7 @@ pub(super) enum Ended {
 enum Finished {
     /// This node has the new lock.
     NewLock,
-    /// This operator leaves the cluster, and so gets no lock. The field is as in [`Ended::Left`].
+    /// This operator leaves the cluster, and so gets no new lock. The field is the last epoch of the old key shares, as in [`Ended::Left`].
     Left(Option<Epoch>),
 }
 
@@ -58,7 +58,7 @@ enum Outcome {
     NoLock(Ended),
 }
 
-/// This node's state of a key ceremony. While no ceremony has begun, `suggestion` is `None`.
+/// This node's state in a key ceremony. `suggestion` is `None` until a ceremony begins.
 pub(super) struct Ceremony {
     context: Arc<Context>,
     suggestion: Option<Id>,
@@ -102,8 +102,8 @@ impl Ceremony {
         self.text.lock().clone()
     }
 
-    /// Whether the ceremony's journal, which records its inputs, is on disk. The journal exists from the ceremony's start until all peers
-    /// have their keys. During that time the peers need this node.
+    /// Whether the ceremony's journal is on disk. The journal records the ceremony's inputs. It exists from the ceremony's start until all
+    /// peers have their keys. During that time the peers need this node.
     fn has_journal(&self) -> bool {
         self.context.lock_rotation().journal().exists()
     }
@@ -127,11 +127,11 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Polls the ceremony for `entry`, and starts or resumes it if needed. Returns `Some` if the ceremony has ended without a new lock for
-    /// this node.
+    /// Polls the ceremony for `entry`, and starts or resumes it if needed. Returns `Some` if the ceremony has ended but has given this node
+    /// no new cluster lock.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // If this node missed the ceremony's end, the operator can copy a peer's new lock to `finished_lock()`. The task then finishes the
-        // ceremony with that lock.
+        // This node may have missed the end of the ceremony. The operator can then copy the new cluster lock from a peer to
+        // `finished_lock()`. The task then finishes the ceremony with that lock.
         let was_lock_copied_by_hand = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
             return self.poll_task(was_lock_copied_by_hand);
@@ -147,7 +147,7 @@ impl Ceremony {
                 return None;
             }
             match entry.state(unix_now()) {
-                // The ceremony has no journal because it has yet to start. It is started below.
+                // There is no journal because the ceremony has not started yet. The code below starts the ceremony.
                 State::Agreed => {}
                 // The peers finished the change. This node only lacks the new lock, which is not a failure.
                 State::Done => return None,
@@ -173,7 +173,8 @@ impl Ceremony {
     /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
     /// ceremony goes on, and also once the node has the new lock.
     ///
-    /// The task looks for a hand-copied lock only when it starts, so the task is restarted when one appears.
+    /// The operator can copy the new lock from a peer by hand. The task looks for that copy only at its start, so this function restarts
+    /// the task when the copy appears.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -193,7 +194,7 @@ impl Ceremony {
         }
     }
 
-    /// Whether the ceremony has left neither a journal from which to resume, nor a new lock.
+    /// Whether the ceremony has ended without a new lock. It then has no journal either, so it cannot resume.
     fn is_over_without_lock(&self) -> bool {
         !self.has_journal() && !self.has_new_lock()
     }
@@ -233,7 +234,7 @@ impl Ceremony {
     }
 }
 
-/// Returns the advice for an operator whose node has signed the new lock, but has not received the complete lock.
+/// Returns advice for the operator if this node has signed the new lock but has not received the lock with all signatures.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -242,8 +243,8 @@ fn missing_lock_advice(context: &Context) -> String {
     )
 }
 
-/// Runs this node's part of the ceremony, and writes its progress to `status_text`. Cancelling `call_off` makes the node give the ceremony
-/// up, unless the node has already signed the new lock.
+/// Runs this node's part of the ceremony, and writes its progress to `status_text`. If `call_off` is cancelled, the node abandons the
+/// ceremony, unless it has already signed the new lock.
 async fn take_part(
     context: Arc<Context>,
     id: Id,
@@ -277,9 +278,9 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Tells the ceremony to give up, through the token `call_off`, shortly before the old key shares expire.
+/// Cancels `call_off` shortly before the old key shares expire. This tells the ceremony to give up.
 ///
-/// If this node has signed the new lock, the ceremony continues, because a peer might already have the complete lock. If the ceremony keeps
+/// Once this node has signed the new lock, a peer might have the complete lock, so the ceremony does not give up. While the ceremony keeps
 /// running, this function logs an error once per epoch until the operator acts.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
@@ -294,7 +295,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
         if is_expiry_near {
             call_off.cancel();
         }
-        // The ceremony gets one slot to end after it was called off.
+        // Once the ceremony is called off, it has one slot to stop.
         let is_stuck = was_called_off_a_slot_ago && is_ceremony_running();
         was_called_off_a_slot_ago = call_off.is_cancelled();
         if is_stuck && warned_in != Some(epoch) {
@@ -340,7 +341,8 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();
     paths.require_replaceable()?;
-    // Add no operators during a doppelganger check: the other nodes would see the newcomer sign, and end their checks too soon.
+    // Do not add operators during a doppelganger check. The other nodes would see the new operator's signatures, and would end their checks
+    // too soon.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
     // `NodeState::wait` marks an unfinished doppelganger check.
     let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
@@ -364,7 +366,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // Skip the readiness check when resuming: a ceremony that can no longer be called off must be able to finish.
+    // It may be too late to abort a resumed ceremony, so the ceremony must be able to finish. Skip the readiness check in that case.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;
@@ -386,7 +388,8 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // If the keystores' passphrase was removed meanwhile, the journal still needs it. Use the configured passphrase.
+    // The keystores may no longer have a passphrase, while the journal still needs the old one. In that case, use the configured
+    // passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed = custody::KeyCeremony::needs_passphrase(
@@ -404,8 +407,8 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         plan,
         journal_file: lock_rotation.journal(),
         output_directory: lock_rotation.output(),
-        // `Pbkdf2Together` lets one key derivation open all keystores. Speed matters, because all nodes restart with their new keystores at
-        // the same moment, and the cluster cannot sign until they are decrypted.
+        // All nodes restart with their new keystores at the same moment. The cluster cannot sign until the keystores are decrypted, so
+        // speed matters. With `Pbkdf2Together`, one key derivation opens all keystores.
         protection: custody::Protection::Pbkdf2Together,
         passphrase,
         charon_version: CharonVersion::V1_11,

@@ -1,4 +1,4 @@
-//! The handles and state that the tasks for cluster changes share.
+//! The handles and state that are shared by the tasks for cluster changes.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
 use crate::restart::RestartRequest;
 
-/// The handles and state of a running node that the tasks for cluster changes share.
+/// The handles and state of a running node. They are shared by the tasks that carry out cluster changes.
 pub(crate) struct Context {
     pub(crate) config: Config,
     pub(crate) lock: Arc<Lock>,
@@ -44,15 +44,15 @@ pub(crate) struct Context {
     pub(crate) heard: Heard,
     /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,
-    /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports on a suggested change show
-    /// that this operator was removed.
+    /// The last epoch in which this node may sign before it leaves the cluster. `None` until reports from the peers show that a suggested
+    /// change has removed this operator.
     pub(crate) leaves_after: Mutex<Option<Epoch>>,
     /// What the node waits for after a ceremony, in words.
     pub(crate) waiting: Mutex<Option<String>>,
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// Queues that tell the fee-recipient task about new registrations: one per node, this one included.
+    /// These queues send new registrations to the fee recipient task. There is one queue for each node, including this node.
     pub(crate) fee_news: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,

@@ -8,7 +8,7 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// The node's proofs that its present or former locks were replaced by a change. All clones share one state.
+/// Holds evidence that changes have replaced this node's present or former cluster locks. All clones share one state.
 #[derive(Clone)]
 pub(crate) struct KnownEnds {
     data: DataDirectory,
@@ -21,8 +21,8 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 kept abandoned changes in separate files, which `read` loads too. Copy these changes into the ends file, which
-        // backups include.
+        // Release 0.3.0 kept abandoned changes in separate files, which `read` loads too. Copy these changes into the file that stores the
+        // `Ends`, because backups include that file.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -56,8 +56,8 @@ impl KnownEnds {
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // `Ends::report` signs our report again for each older lock with the same key shares, because a lagging peer can verify only
-        // reports about its own lock.
+        // A peer that still runs an older lock can verify only reports about that lock. So `Ends::report` signs our report again for each
+        // older lock with the same key shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
@@ -80,7 +80,8 @@ impl KnownEnds {
         });
     }
 
-    /// Writes the proofs to disk, and remembers a failure for a retry. Only the failure of a first attempt is logged.
+    /// Writes the proofs to disk. If that fails, sets `needs_write` so that the write is retried. Logs the failure only on the first
+    /// attempt.
     fn write_to_disk(&self, proofs: &Ends, is_first_attempt: bool) {
         let result = store::ends::write(&self.data, proofs);
         self.needs_write.store(result.is_err(), Ordering::SeqCst);

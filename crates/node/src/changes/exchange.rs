@@ -1,4 +1,4 @@
-//! Asks the peers for the statements that this node lacks, and answers their questions.
+//! Exchanges statements with the peers. This node asks for the statements that it lacks, and answers the peers' requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +20,13 @@ use super::context::Context;
 /// The name and version of the subprotocol that exchanges statements.
 const SUBPROTOCOL: &str = "changes/1";
 
-/// The pause between two questions to a peer while neither node has new statements. These questions only make up for lost messages.
+/// The pause between two questions to a peer while neither node has new statements. The node keeps asking only in case a message was lost.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
 
 /// The pause before retrying a peer that did not answer. The peer might be starting up or running an older release.
 const UNANSWERED_PAUSE: Duration = Duration::from_secs(15);
 
-/// The shortest pause between two questions to a peer. It limits how many signatures and answers a peer can make this node process.
+/// The shortest pause between two questions to a peer. Without it, a peer could flood this node with answers and signatures.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
@@ -40,7 +40,7 @@ pub(super) struct Exchange {
     questions: mpsc::Receiver<joining::Question>,
     asking: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// This node's question at the last call of `ask_if_due`, to detect new statements.
+    /// The question that this node had when `ask_if_due` last ran. It is kept in order to detect new statements.
     previous_question: Option<Question>,
     /// The builders that the peers have reported in their questions.
     builder_reports: PeerReports,
@@ -87,7 +87,7 @@ impl Exchange {
         }
     }
 
-    /// Answers a peer's question, or adds the statements of a peer's answer to the board.
+    /// Handles a question or an answer from a peer. For a question, sends an answer. For an answer, adds its statements to the board.
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredBoard) -> Result<(), store::Error> {
         match event {
             Event::Asked(asked) => {
@@ -101,7 +101,7 @@ impl Exchange {
     /// Sends a peer the statements that it lacks. The request's bytes are a [`Question`], which lists the statements that the peer has.
     fn answer_question(&mut self, request: joining::Question, board: &Board) {
         let Ok(question) = serde_json::from_slice::<Question>(&request.bytes) else { return };
-        // If the peer lists statements that this node lacks, this node asks that peer soon.
+        // If the peer has statements that we lack, shorten the pause before our next question to that peer.
         if question.has_more_than(&Question::of(board)) {
             self.peers.entry(request.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
         }
@@ -131,7 +131,8 @@ impl Exchange {
                 Ok(false) => {}
                 Err(why) => {
                     tracing::debug!(topic = "change", peer = %from, %why, "a statement is not taken");
-                    // An honest peer never sends a forged or impossible statement, so the rest is not worth verifying.
+                    // An honest peer never sends a forged or impossible statement. After one such statement, skip the peer's remaining
+                    // statements.
                     if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {
                         break;
                     }
@@ -143,8 +144,8 @@ impl Exchange {
 
     /// Asks each connected peer for the statements that this node lacks, with a pause between two questions to the same peer.
     ///
-    /// A question lists this node's statements, so the peer sees what each side lacks. When this node gains a statement, it asks again
-    /// sooner.
+    /// A question lists this node's statements, so the peer can tell which statements each side lacks. A new statement on this node
+    /// shortens the pause.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

@@ -59,7 +59,7 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // The shares' expiry comes from the ledger, or else from the step's findings.
+        // Either the ledger or the step's findings can show that the key shares expire.
         let is_expiry_in_ledger = snapshot.disk.promised.is_some();
         let do_shares_expire = is_expiry_in_ledger || findings.shares.last_epoch().is_some();
         // Tell the peers whether the key shares expire, whether the shares have a backup, and which lock comes next.
@@ -71,8 +71,8 @@ pub(super) async fn run(
             carry_out(action, &context, &mut jobs, &engine).await;
         }
         texts.show(findings, &snapshot, &jobs);
-        // The node must switch to a new cluster lock at a precise moment between two slots. So disk reads and jobs run in the background,
-        // and never delay a step.
+        // The node must switch to a new cluster lock at a precise moment between two slots. So jobs and reads from disk run in the
+        // background, where they cannot delay a step of the lifecycle.
         tokio::select! {
             fresh = &mut next_snapshot => {
                 // If the ledger did not answer, keep the expiry epoch from the previous snapshot.
@@ -94,7 +94,7 @@ pub(super) async fn run(
     }
 }
 
-/// Waits until the time that a step has asked for. Waits for ever if the step has asked for none.
+/// Sleeps until `wake`, the time that a lifecycle step has requested. Sleeps forever if `wake` is `None`.
 async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
     match wake {
         Some(time) => context.clock.until(time.0).await,

@@ -21,7 +21,7 @@ struct LoadedLock {
     lock: Arc<Lock>,
     /// What the node lifecycle needs to know about the lock.
     facts: Next,
-    /// The stamp that the file had when the lock was verified, or `None` if the lock was never verified.
+    /// The file's modification time and length when the lock was verified. `None` if the lock was never verified.
     verified_stamp: Option<Stamp>,
 }
 
@@ -56,8 +56,8 @@ impl Locks {
         summaries
     }
 
-    /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
-    /// verification.
+    /// Loads the next lock once a ceremony or a recovery has produced it. If the file has changed since it was verified, the lock is marked
+    /// as unverified.
     pub(super) fn refresh_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?
@@ -73,8 +73,8 @@ impl Locks {
         Ok(())
     }
 
-    /// Verifies the next lock as the node's start would, and marks it as verified. Returns false if there is no next lock. This can be
-    /// slow.
+    /// Verifies the next lock with the same checks as at startup, and marks the lock as verified. Returns false if there is no next lock.
+    /// This can be slow.
     pub(super) fn verify_next(
         &self,
         lock_rotation: &LockRotation,
@@ -86,11 +86,12 @@ impl Locks {
         Ok(true)
     }
 
-    /// Keeps the next lock in memory. `verified_stamp` is the stamp of the file that was verified, if any.
+    /// Keeps the next lock in memory. If the lock's file was verified, `verified_stamp` holds the modification time and length of that
+    /// file.
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
-        // New shares begin after `last_epoch`, the old shares' last epoch. If the change keeps the shares (`None`), `last_old_epoch` stays
-        // as it is.
+        // The old key shares sign until `last_epoch`, and the new shares begin after it. `last_epoch` is `None` if the change keeps the
+        // shares. In that case, keep the current `last_old_epoch`.
         let shares_begin_after = last_epoch.or(self.present.generation.last_old_epoch);
         let generation = Generation::of(&lock, shares_begin_after);
         let facts =

@@ -2,8 +2,8 @@
 //! replaced, and *parcels*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. Disconnected peers and removed nodes might reject this
-//! node's key, so it *visits* them: it connects briefly under a separate identity. Each exchange informs both sides, because sometimes only
-//! one side can dial the other.
+//! node's key. So this node connects to them briefly under a separate identity, which is called a *visit*. Each exchange informs both
+//! sides, because sometimes only one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -31,7 +31,7 @@ use self::parcels::Parcels;
 use super::context::Context;
 use super::locks::Locks;
 
-/// The first pause between two questions or visits. The pause doubles while there is nothing new.
+/// The initial pause between two questions or visits to a peer. The pause keeps doubling until the node learns something new.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest pause between two questions to a connected peer. Also the pause before a restored node dials its absent peers again.
@@ -50,10 +50,11 @@ pub(super) struct RecoveryProtocol {
 }
 
 /// Runs the recovery protocol until the task is aborted. Answers requests, and asks the connected peers for proofs that a lock was
-/// replaced. Also keeps trying to reach disconnected peers and removed operators, over short extra connections.
+/// replaced. Also opens extra, short-lived connections to keep trying the disconnected peers and the removed operators.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. `with_meetings` includes peers with other key shares: either they or we have missed a change.
+    // Reuse the node's connections. If a node has missed a cluster change, its key shares no longer match those of its peers.
+    // `with_meetings` lets such nodes still talk to each other.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -93,7 +94,7 @@ impl RecoveryProtocol {
     }
 
     /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a separate key, derived from its
-    /// node key. So a removed operator can still connect, although its node key is refused.
+    /// node key. The node key of a removed operator is refused, but that operator can still connect as a visitor.
     ///
     /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
@@ -133,8 +134,8 @@ impl RecoveryProtocol {
     /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
     fn answer(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(request).ok()? {
-            // The peer asks whether `locks` were replaced. Send this node's proofs, and list the locks for which this node wants a proof in
-            // return.
+            // The peer asks whether `locks` were replaced. Reply with this node's proofs of replacement. In return, ask the peer about the
+            // locks for which this node has no proof.
             Request::News(locks) => {
                 let own_proofs = self.context.ends.watch().borrow().clone();
                 let evidence = own_proofs.evidence(&locks);
@@ -158,8 +159,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges proofs and parcels with one peer. An exchange runs on connecting, when this node has news, and otherwise at growing
-    /// intervals.
+    /// Exchanges proofs and parcels with one peer. Each new connection triggers an exchange. So does a new proof or parcel at this node.
+    /// Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
@@ -192,7 +193,7 @@ impl RecoveryProtocol {
     }
 
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
-    /// lacks. Returns the response.
+    /// lacks. Returns the peer's response to the first request.
     async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<News> {
         let locks_without_proof = self.context.ends.watch().borrow().questions();
         let request_for_proofs = Request::News(locks_without_proof);
@@ -202,14 +203,14 @@ impl RecoveryProtocol {
         let wanted_by_peer = &response.unsettled;
         let requested_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_peer);
         if let Some(proofs) = requested_proofs {
-            // `Request::Ends` delivers the proofs. Ignore a failure: the other node then still lacks them, so the next exchange sends them
-            // again.
+            // `Request::Ends` delivers the proofs. A failure can be ignored. If the peer still lacks the proofs, the next exchange sends
+            // them again.
             peer.ask(&Request::Ends(proofs)).await;
         }
         Some(response)
     }
 
-    /// Stores the operators' signed reports that locks were replaced. Warns once per sender of forged reports.
+    /// Stores the operators' signed reports that locks were replaced. Logs a warning the first time that a node sends a forged report.
     fn store_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;

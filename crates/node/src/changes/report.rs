@@ -1,4 +1,4 @@
-//! Tells the operator about suggestions: in the log when something happens, and always in the status.
+//! Tells the operator about suggestions. The log reports events as they happen, and the status always shows the current state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl Report {
         Report { context, logged: None, trouble: None }
     }
 
-    /// Logs why the node cannot follow suggestions, unless the error is the same as the last one.
+    /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
     pub(super) fn log_failure(&mut self, error: &str) {
         let previous = self.trouble.replace(error.to_owned());
         if previous.as_deref() != Some(error) {
@@ -37,8 +37,8 @@ impl Report {
         }
     }
 
-    /// Puts the board's suggestions into the status, and logs those whose state has changed. `progress` is the node's current step in a
-    /// lock change.
+    /// Copies the board's suggestions into the node's status. Logs each suggestion whose state has changed. `progress` is the node's
+    /// current step in changing its cluster lock.
     pub(super) fn show(&mut self, board: &Board, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
@@ -47,7 +47,7 @@ impl Report {
             let view = self.view(board, entry, progress.as_deref(), now);
             let state = entry.state_text(now);
             let should_log = match &self.logged {
-                // At the first call, the suggestions that are already closed are not worth a message.
+                // On the first call, do not log suggestions that are already closed.
                 None => !view.is_closed,
                 Some(previous_states) => previous_states.get(&entry.id) != Some(&state),
             };
@@ -71,7 +71,7 @@ impl Report {
         let name = |operator| self.context.host.operator(operator);
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
-        // A change of the lock can be `Done` on the board while this node still waits to switch to the new lock.
+        // The board can show a lock change as `Done` before this node has switched to the new lock.
         let is_under_way = entry.content().changes_lock() && matches!(state, State::Agreed | State::Done);
         let progress = if is_under_way { progress } else { None };
         ChangeView {
@@ -88,7 +88,7 @@ impl Report {
     }
 }
 
-/// Drops all closed suggestions but the latest `CLOSED`. `views` is sorted from old to new.
+/// Drops the oldest closed suggestions, so that at most `CLOSED` of them remain. `views` is sorted from old to new.
 fn drop_oldest_closed(views: &mut Vec<ChangeView>) {
     let mut surplus = views.iter().filter(|view| view.is_closed).count().saturating_sub(CLOSED);
     views.retain(|view| {

@@ -1,4 +1,5 @@
-//! Combines the partial signatures that operators have released, then puts the registrations into effect or publishes the exits.
+//! Combines the partial signatures that operators have released. Then puts the signed registrations into effect, or publishes the signed
+//! exits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use tokio::task::JoinSet;
 use super::context::Context;
 use crate::fees::PeerNews;
 
-/// The pause between two checks whether new registrations have taken effect.
+/// How often to check whether the new registrations have taken effect.
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The jobs that combine partial signatures, at most one for each suggestion.
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// For each suggestion that is not carried out yet, the latest job.
+    /// The latest job for each suggestion that has not been carried out yet.
     attempts: BTreeMap<Id, Attempt>,
 }
 
@@ -37,7 +38,8 @@ impl Combining {
         Combining { context, jobs: JoinSet::new(), attempts: BTreeMap::new() }
     }
 
-    /// Starts a job that combines the suggestion's signatures, unless a job is running or the last job had the same number of signatures.
+    /// Starts a job that combines the signatures for this suggestion. Does nothing if its last job is still running, or if the number of
+    /// signatures has not changed since that job started.
     pub(super) fn start(&mut self, entry: &Entry) {
         let signers = entry.signatures().count();
         if self.attempts.get(&entry.id).is_some_and(|latest| latest.is_running || latest.signers == signers) {
@@ -55,7 +57,7 @@ impl Combining {
         });
     }
 
-    /// Collects the jobs that have ended since the last call, and returns the suggestions that these jobs have carried out.
+    /// Collects the jobs that have ended since the last call. Returns the IDs of the suggestions that were carried out.
     pub(super) fn take_finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
@@ -73,7 +75,8 @@ impl Combining {
 /// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns false if too few of the
 /// signatures are valid.
 async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
-    // A suggestion has either registrations or exits, never both. So the signatures line up with the list that is not empty.
+    // A suggestion has either registrations or exits, never both. So one of these two lists is empty, and the signatures match the order of
+    // the other.
     let registrations = entry.content().registrations(&context.lock);
     let exits = entry.content().exits(&context.lock);
     let fork_version = context.lock.definition.fork_version;
@@ -95,7 +98,7 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
     true
 }
 
-/// Combines the operators' partial signatures of each root, and logs the operators whose signatures are invalid. Returns `None` unless
+/// Combines the operators' partial signatures for each signing root. Logs which operators sent invalid signatures. Returns `None` unless
 /// every root gets a complete signature.
 async fn combine(
     context: &Arc<Context>,
@@ -121,8 +124,8 @@ async fn combine(
     results.into_iter().map(|result| result.signature).collect()
 }
 
-/// Hands new registrations to the fee recipient task. That task stores them, and sends them to the peers. Waits until these registrations
-/// or later ones are in effect.
+/// Hands new registrations to the fee recipient task. That task stores them, and sends them to the peers. This function waits until these
+/// registrations, or newer ones, are in effect.
 async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {

@@ -1,4 +1,5 @@
-//! The switch to the next lock, between two runs of the node, and the first start with new key shares. `change::start` has the rules.
+//! Switches to the next cluster lock between two runs of the node. Also handles the first start with new key shares. The rules are in
+//! `change::start`.
 
 use change::node_state::Phase;
 use change::start::{self, FirstAction, FirstUse, PendingLock};
@@ -21,21 +22,22 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 
 /// Replaces the present lock with the next lock. The node must be stopped.
 ///
-/// An invalid next lock is an error only if the switch has already begun. Otherwise the present lock stays.
+/// If the next lock is invalid, the node keeps the present lock and the call succeeds. But if the switch has already begun, an invalid next
+/// lock is an error.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
-        // The next lock is unusable, so keep the present one: even if its shares have expired, they can sign exits. The running node checks
-        // the next lock again and reports the error.
+        // The next lock is unusable, so keep the present lock. The present key shares can still sign exits, even if they have expired. The
+        // running node checks the next lock again and reports the error.
         Err(_) => Ok(()),
     }
 }
 
-/// Runs at the node's start. Refuses the start if the operator has left the cluster. Otherwise installs the next cluster lock, if that lock
-/// became due while the node was stopped.
+/// Runs at the node's start. Fails if the operator has left the cluster. Otherwise, switches to the next cluster lock if the time for that
+/// switch came while the node was stopped.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
@@ -55,8 +57,8 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
 /// Decides what the node has to do first when it starts: refuse to run, switch to the next cluster lock, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let node_state = config.data.node_state();
-    // The node refuses to run if its operator has left the cluster of the present lock. Loading the lock is slow, so do that only if a
-    // departure from any cluster is on record.
+    // The node refuses to run if its operator has left this cluster. To check that, we must load the cluster lock, which is slow. So first
+    // check whether the operator has left any cluster at all.
     let mut has_left = false;
     if node_state.has_left_any() {
         let present_lock = cluster_files::load_lock(config.data.lock())?;
@@ -76,8 +78,8 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let pending = next.map(|next_lock| PendingLock { last_epoch: next_lock.last_epoch, is_ceremony_over });
     let action = start::first_action(has_left, node_state.phase, pending, current_epoch);
     if action == FirstAction::Switch && custody::SqliteStore::is_in_use(config.data.ledger()) {
-        // Another node process is using the ledger, so do not switch. Return `Run`: this process then exits with the error that the ledger
-        // is in use.
+        // Another node process is using the ledger, so do not switch. With `Run`, this process will report that the ledger is in use, and
+        // exit.
         return Ok(FirstAction::Run);
     }
     Ok(action)
@@ -90,7 +92,7 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Returns `Some` if this lock's key shares are still marked as unused, so this is the first start with them.
+    /// Returns `Some` on the first start with this lock's key shares. A start counts as the first if the shares are still marked as unused.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
@@ -98,8 +100,8 @@ impl FirstStart {
         })
     }
 
-    /// Whether the new key shares start signing more than an epoch from now, as is usual for a newcomer. If so, the node has time for slow
-    /// work before it starts.
+    /// Whether more than one epoch remains until the new key shares start signing. That is usual when an operator joins the cluster. The
+    /// node then has time for slow work before it starts.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let remaining_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
@@ -141,15 +143,15 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the file that marks the key shares as unused, so that later starts know that the shares may have signed. Call this
-    /// after [`FirstStart::wait`].
+    /// Durably deletes the file that marks the key shares as unused. At every later start, the node then knows that the shares may have
+    /// signed. Call this after [`FirstStart::wait`].
     ///
     /// Returns the time from which the node may trust its ledger without a rollback check. `None` means that the check is needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // We have already waited, so this happens only if the clock was set back. To be safe, return `None`, which makes the node run
+            // We have already waited, so this arm is reached only if the clock was set back. To be safe, return `None`. The node then runs
             // the rollback check.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }

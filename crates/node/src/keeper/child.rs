@@ -1,5 +1,5 @@
-//! A confined node runs as a child process of the keeper. This module starts the child, serves its requests, and contains the code with
-//! which the child confines itself.
+//! A confined node runs as a child process of the keeper. This module has the code of both sides. The keeper starts the child and serves
+//! its requests. The child confines itself.
 //!
 //! The child's standard input is the socket for requests, and its standard output is the socket to the file broker. Its standard error is a
 //! pipe for the log.
@@ -28,14 +28,14 @@ use crate::Config;
 const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_ RES_OPTIONS LOCALDOMAIN LD_ MALLOC_ GLIBC_TUNABLES \
                          RUST_ TOKIO_ NO_COLOR FAKETIME FAKETIME_";
 
-/// How long the node may take to stop, for example to finish a block proposal. The packaged service is killed by its service manager 30
-/// seconds after a stop request, so this timeout has to be shorter.
+/// How long the node may take to stop, for example to finish a block proposal. The service manager kills the packaged service 30 seconds
+/// after asking it to stop. This timeout must be shorter than that.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long the process may take to exit after it has closed its sockets.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the keeper waits for the last log lines of a node that has ended.
+/// After the node process has exited, the keeper waits this long for the remaining log lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The length at which the keeper splits a line of the node's log.
@@ -66,8 +66,8 @@ pub(crate) async fn run(
     keeper: Link,
     stop: &CancellationToken,
 ) -> io::Result<String> {
-    // The child gets three descriptors: stdin is a socket for its requests, stdout is a socket to the *broker* thread that opens files for
-    // it, and stderr is the log's pipe.
+    // The child gets three descriptors. Its stdin is a socket for its requests. Its stdout is a socket to the *broker* thread, which opens
+    // files for the child. Its stderr is a pipe to the log.
     let (requests, their_requests) = UnixStream::pair()?;
     let (broker, their_broker) = confinement::broker_pair()?;
     let (log, their_log) = io::pipe()?;
@@ -81,7 +81,7 @@ pub(crate) async fn run(
         .stdout(their_broker)
         .stderr(Stdio::from(their_log))
         .spawn()?;
-    // The command still holds the child's ends of the sockets and the pipe. Close them, so that our ends notice when the child exits.
+    // `command` still holds copies of the child's sockets and pipe. Close these copies, so that we see end-of-file when the child exits.
     drop(command);
 
     let files = Files::of(config, program.log.as_deref());
@@ -115,8 +115,8 @@ pub(crate) async fn run(
                 _ => cannot_serve("its requests"),
             },
         };
-        // The broker or the request server may have ended only because the child exited. Wait, so that the child's exit status is reported
-        // instead of their error.
+        // If the child has exited, that may be why the broker or the request server ended. Wait, so that the child's exit status is
+        // reported instead of this follow-up error.
         tokio::time::sleep(EXIT_TIMEOUT).await;
         reason
     };
@@ -124,8 +124,8 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // The child suspends itself if the keeper's heartbeat, the *pulse*, stops. Send the pulse from a spawned task, because this thread can
-    // block, for example when it logs to a paused terminal.
+    // The keeper sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. This thread can block, for
+    // example when it logs to a paused terminal. So send the pulse from a spawned task.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
@@ -136,7 +136,7 @@ pub(crate) async fn run(
         }
     }));
     let exit_reason = tokio::select! {
-        // This branch never completes. It only returns unused memory to the system meanwhile.
+        // This branch never completes. It only keeps releasing unused memory to the operating system.
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
         exit_reason = reason_if_service_fails => exit_reason,
@@ -214,8 +214,8 @@ impl Child {
         Ok((Child { requests, broker }, greeting))
     }
 
-    /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). `secrets` lists the files, other than the
-    /// keystores, that the node must never read.
+    /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). The node must never read the keystores, or
+    /// the further files listed in `secrets`.
     ///
     /// # Errors
     /// The process has a second thread, or the system fails to confine it.

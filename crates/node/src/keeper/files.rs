@@ -1,4 +1,4 @@
-//! Decides which files a confined node may use. The rights to the files in the data directory come from the table in `store::names`.
+//! Decides which files a confined node may use. For files in the data directory, the table in `store::names` defines the access rights.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,7 @@ impl Files {
                 (Access::Delete, _) => Right::Delete,
                 (Access::Write, Shape::File) => Right::Write,
                 (Access::Write, Shape::Directory) => Right::Directory,
-                // `Parts` is a directory whose files each have their own right (see `Files::right`). This entry covers only the directory
+                // In a `Parts` directory, each file has its own access right (see `Files::right`). This entry covers only the directory
                 // itself.
                 (Access::Parts, _) => Right::Directory,
             };
@@ -90,8 +90,7 @@ impl Files {
             }
             rights_by_path.insert(path_of(row.name), right);
         }
-        // The node writes some files that the table does not list: the temporary file for the peers' watermarks, and the files that belong
-        // to the earnings.
+        // The node also writes files that are not in the table: the temporary file for the peers' watermarks, and the earnings files.
         let watermarks = path_of(names::PEER_WATERMARKS);
         rights_by_path.insert(
             watermarks.parent().unwrap_or(&watermarks).join(names::PEER_WATERMARKS_DRAFT),
@@ -127,7 +126,7 @@ impl Files {
         if self.writable_directories.iter().any(|directory| directory == parent) {
             return Some(Right::Write);
         }
-        // A draft (the temporary file that replaces a file) is writable if its target is.
+        // A *draft* is a temporary file that will replace a target file. If the target is writable, so is the draft.
         let target_of_draft = store::directory::drafted(name).map(|target_name| parent.join(target_name));
         let is_draft_of_writable =
             target_of_draft.is_some_and(|file| self.rights_by_path.get(&file) == Some(&Right::Write));
@@ -139,8 +138,8 @@ impl Files {
             return Some(Right::Directory);
         }
         if grandparent == Some(&self.changes) {
-            // The confined node must not write a consent file, which proves the operator's approval. Deleting one is harmless, and needed
-            // when a suggestion closes.
+            // A consent file proves the operator's approval, so the confined node must not write one. Deleting the file is harmless, and
+            // the node has to do so when a suggestion is closed.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
         // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
@@ -173,7 +172,7 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    // `canonicalize` needs an existing path, so a missing path is represented by its nearest existing ancestor.
+    // `canonicalize` needs a path that exists. If the path does not exist, use its nearest existing ancestor.
     let resolve =
         |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
     let protected: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();

@@ -15,8 +15,8 @@ use crate::Error;
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
-/// The minimum time between two notifications to the node that more key shares are decrypted. Each notification lists all usable shares, so
-/// sending one per share would be slow.
+/// The minimum time between two notifications about newly decrypted key shares. Each notification sends the node a list of all usable
+/// shares. So one notification per share would be slow.
 const BETWEEN_NOTIFICATIONS: Duration = Duration::from_millis(200);
 
 const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to sign for these";
@@ -71,8 +71,8 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
-        // If every keystore needs the passphrase, a wrong one fails the start. For compatibility with earlier releases, this does not apply
-        // if the directory itself has `keystore-*` files.
+        // If every keystore needs the passphrase and the passphrase is wrong, the node refuses to start. For compatibility with earlier
+        // releases, skip this check if `keystore-*` files are directly in `directory`.
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
@@ -123,8 +123,8 @@ impl Keystores {
         reasons
     }
 
-    /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, because `decrypt` tries again
-    /// and logs them.
+    /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, because `decrypt` later tries
+    /// again and logs any failure.
     pub(crate) fn decrypt_ahead(&self) {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         self.keyring.fill(&self.directory, threads, |_ignored_result| {});
@@ -134,7 +134,7 @@ impl Keystores {
     /// afterwards.
     ///
     /// `on_usable` is called when more key shares can sign, but at most once per `BETWEEN_NOTIFICATIONS`. `on_report` publishes the
-    /// progress. Since that can be slow, it runs only with each progress log line and at the end.
+    /// progress. Publishing can be slow, so `on_report` is called only when the progress is logged, and at the end.
     pub(crate) fn decrypt(self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
         // `decrypt_ahead` may have done all the work already.
         if self.keyring.missing().is_empty() {

@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use super::request::{Answer, Request};
 use crate::error::Failure;
 
-/// The longest message. The watermarks of 100,000 validators take 20 MB.
+/// The size limit of a message. For comparison, the watermarks of 100,000 validators take 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
 /// The maximum number of requests that the keeper handles at the same time. A node makes only a few requests per slot.

@@ -4,7 +4,7 @@
 //! - The operator has approved a ceremony, or has restored a backup.
 //! - The system does not support confinement, and the node has never run confined.
 //!
-//! An intruder in a confined node can bring about none of these causes.
+//! An intruder in a confined node cannot trigger any of these.
 
 use std::fmt;
 use std::io;
@@ -21,23 +21,23 @@ const AS_ROOT: &[u8] = b"root\n";
 /// The content of [`names::RAN_CONFINED`] after a start as a user other than root.
 const AS_USER: &[u8] = b"user\n";
 
-/// The reason why a node runs unconfined, in the same process as its key shares.
+/// The reason why a node runs unconfined. An unconfined node holds its key shares in its own process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnconfinedReason {
     /// The operator has turned confinement off.
     Setting,
     /// The system does not support confinement. The string says why.
     System(String),
-    /// `--switch-keymanager-address` is set. Confinement would not protect the shares: while the keymanager is down, an intruder could
-    /// listen on its port and receive the keystores.
+    /// `--switch-keymanager-address` is set. While the keymanager is down, an intruder could listen on the keymanager's port and receive
+    /// the keystores. So confinement would not protect the shares.
     KeyManager,
     /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
     Pipe,
     /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from the operator's approval until the node
     /// runs with the new cluster lock.
     Ceremony,
-    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. It runs unconfined, because a
-    /// confined node must never see key shares.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. A confined node must never see key
+    /// shares, so this node runs unconfined.
     Recovery,
 }
 
@@ -45,7 +45,7 @@ impl UnconfinedReason {
     /// Returns the reason why a node with this configuration would start unconfined, or `None` if the node would be confined.
     ///
     /// # Errors
-    /// Confinement is required but impossible, or the system lacks a resource to test for confinement.
+    /// Confinement is required but impossible. Also fails if the system lacks the resources to test whether confinement works.
     pub fn of(config: &Config) -> Result<Option<UnconfinedReason>, Error> {
         UnconfinedReason::decide(config, confinement::obstacle)
     }
@@ -68,13 +68,13 @@ impl UnconfinedReason {
         let system_obstacle = obstacle().map_err(Error::Confinement)?;
         // The system supports confinement, so only a temporary reason can prevent it.
         let Some(why) = system_obstacle else { return Ok(temporary_reason) };
-        // If a node has run confined before, it must not fall back to running unconfined: an intruder might have made confinement fail on
-        // purpose.
+        // An intruder might make confinement fail on purpose. So once a node has run confined, it must never fall back to running
+        // unconfined.
         let must_be_confined = config.requires_confinement || has_run_confined(&config.data);
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // During a recovery or ceremony the node runs unconfined anyway, so it is no error that the system cannot confine it.
+        // During a recovery or a ceremony, the node runs unconfined anyway. So do not fail if the system cannot confine the node.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -86,8 +86,8 @@ impl UnconfinedReason {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
-        // With `switch_keymanager`, new keystores are sent over the network. A compromised node could listen on the keymanager's port even
-        // when confined, so confinement would not protect them.
+        // With `switch_keymanager`, new keystores are sent over the network. Even a confined node could listen on the keymanager's port if
+        // it were compromised. So confinement would not protect the keystores.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
@@ -100,7 +100,7 @@ impl UnconfinedReason {
 
     /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony.
     ///
-    /// A ceremony is a reason from its approval until the switch to its new lock.
+    /// A ceremony counts from the time it is approved until the node switches to the new cluster lock.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(UnconfinedReason::Recovery);
@@ -163,7 +163,7 @@ pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     }
 }
 
-/// Writes the marker file which records that the node runs confined, and whether it runs as root.
+/// Writes a marker file to record that the node runs confined. The file also says whether the node runs as root.
 pub(crate) fn note_confinement(data: &DataDirectory) -> Result<(), store::Error> {
     let path = data.path(names::RAN_CONFINED);
     let content = if crate::process::is_root() { AS_ROOT } else { AS_USER };

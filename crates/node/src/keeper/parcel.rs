@@ -1,5 +1,5 @@
-//! Encrypts a node's current key shares as a *parcel*. Each backup of the node holds a recovery key that decrypts the parcel. So a node
-//! that is restored from an older backup can still get its current shares.
+//! Encrypts a node's current key shares as a *parcel*. Each backup of the node holds a recovery key that decrypts the parcel. So even after
+//! a restore from an older backup, the node can get its current shares.
 
 use change::parcel::{Generation, Parcel};
 use cluster::{Lock, NodeKey};

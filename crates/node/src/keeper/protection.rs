@@ -1,7 +1,7 @@
 //! Decrypts the node's keystores, and finds out whether they need the passphrase.
 //!
-//! A cluster change encrypts the new keystores with the passphrase only if the current ones use it. Having a passphrase configured is not
-//! enough: the operator may have re-encrypted the current keystores since the node started.
+//! A cluster change encrypts the new keystores with the passphrase only if the current keystores use that passphrase. The configuration
+//! alone does not answer this question, because the operator may have re-encrypted the keystores since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;

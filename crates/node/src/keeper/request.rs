@@ -34,8 +34,8 @@ pub(crate) enum Request {
     /// `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with new key shares. `is_unused` means
     /// that no process can have signed with these new shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
-    /// Wait until the progress of decryption differs from the given value, and then return the validators whose key shares are decrypted.
-    /// With `None`, return at once.
+    /// Return the validators whose key shares are decrypted. The value is the decryption progress that the node saw last. The keeper
+    /// answers when that progress changes, or at once if the value is `None`.
     Shares(Option<Decryption>),
     /// Store this content of `chain.json`.
     StoreChain(String),
@@ -43,7 +43,7 @@ pub(crate) enum Request {
     Seal(Vec<String>),
     /// Delete the former key shares.
     DeleteFormer,
-    /// Move the key shares out of use, because the cluster continues without this operator.
+    /// The cluster continues without this operator, so take the key shares out of use.
     Leave,
     /// Return the keeper's CPU time and log counters, for the metrics.
     Usage,
@@ -57,8 +57,8 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The cluster lock and the identity key, passed in a request so that the keeper need not read them again. `None` for a confined node: its
-/// requests cross a socket, and the secret key is never serialized.
+/// Passes the cluster lock and the identity key to the keeper, so that the keeper need not read them again. The secret key is never
+/// serialized. A confined node sends its requests over a socket, so it passes `None`.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
@@ -71,7 +71,7 @@ pub(crate) enum Answer {
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),
-    /// The keeper's CPU time, and how many warnings and errors each log topic has had since the previous request.
+    /// The keeper's CPU time, and the number of warnings and errors per log topic since the previous request.
     Usage {
         processor: Duration,
         logged: BTreeMap<String, [u64; 2]>,

@@ -47,7 +47,7 @@ impl StartupChecks {
         );
         let is_flag_overruled = config.trusts_ledger && !precautions.trusts_ledger;
         if is_flag_overruled {
-            // A ledger may be incomplete if it was created when migrating from Charon, or restored from a backup.
+            // A ledger may be incomplete after a migration from Charon, or after a restore from a backup.
             tracing::warn!(
                 topic = "witness",
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
@@ -70,7 +70,8 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
     let runs_check = match precautions.watch {
         // The operator has turned the check off.
         Watch::Skipped => {
-            // A restored node needs the doppelganger check: while it waits, it learns whether its key shares were replaced.
+            // During the doppelganger check, a restored node learns whether its key shares were replaced. So warn if such a node skips the
+            // check.
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
@@ -85,7 +86,8 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         Watch::Needless => false,
         // An earlier start began a check, and did not finish it.
         Watch::GoesOn => true,
-        // This is the first start. Begin a check if the keys were split or have attested before: another client may still use them.
+        // This is the first start. If the keys were split or have attested before, another client may still be using them. In that case,
+        // begin a doppelganger check.
         Watch::IfKeysWereSplit => {
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?
         }

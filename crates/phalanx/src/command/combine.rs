@@ -32,7 +32,8 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     }
     let keys = recover(&lock, &nodes, arguments.keystores.validator_keys_password_file.as_deref())?;
     let passphrase = arguments.keystores.passphrase()?;
-    // The operator may have typed several passphrases, for the nodes' keystores and for the result. Say which one protects the result.
+    // The operator may have typed several passphrases: some for the nodes' keystores, and one for the combined keys. Say which passphrase
+    // protects the combined keys.
     let was_typed = passphrase.as_ref().is_some_and(|given| given.file().is_none());
     if was_typed {
         eprintln!("The whole keys are encrypted under the passphrase that was given last.");
@@ -164,7 +165,7 @@ fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -
         ),
         // No signing history of the keys was found.
         (None, _) => "Nothing is known here of what they have signed.".to_owned(),
-        // The history does not say which Ethereum network it belongs to, because a node records that only at its first start.
+        // The history names no Ethereum network, because a node records the network only at its first start.
         (Some(interchange), _) if interchange.metadata.genesis_validators_root.is_zero() => format!(
             "{file} contains everything that these nodes allowed to be signed (EIP-3076), but no node has started \
              yet, so the network is missing: put its genesis_validators_root into the file (any beacon node returns \

@@ -84,8 +84,8 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
     require_runnable(network)
 }
 
-/// Refuses a network on which Phalanx cannot run validators, so that nobody pays deposits for a cluster that cannot work. Such a network's
-/// block size limits differ from those compiled into Phalanx.
+/// Refuses a network if its block size limits differ from those compiled into Phalanx. Phalanx cannot run validators there, so nobody
+/// should pay deposits for such a cluster.
 pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     if !network.can_be_run() {
         bail!("Phalanx cannot run validators on {} yet: its blocks have other sizes", network.name);
@@ -120,7 +120,7 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     Ok((Secrets::Existing(keys), files))
 }
 
-/// Refuses flags that have no effect with `--split-existing-keys`, or no effect without it.
+/// Refuses flags that would have no effect. Some flags work only with `--split-existing-keys`, and others only without it.
 fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     let splits = arguments.split_existing_keys;
     for (flag, is_given) in [
@@ -175,8 +175,8 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
         return Ok(directory::empty_history());
     }
     let mut history = histories::read(files)?;
-    // A history file can be the keymanager API's DELETE response. If it lists a failed deletion, that validator client might still be
-    // signing.
+    // A history file can be the response to a DELETE request of the keymanager API. If that response lists a key that could not be deleted,
+    // the validator client might still be signing with the key.
     if let Some(failure) = histories::failed_deletions(files).first() {
         bail!(
             "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
@@ -202,7 +202,8 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     histories::warn_of(&checked.conflicts);
     history.drop_empty();
     terminal::warn(split::examine_history(&history, cluster));
-    // A missing history could get a validator slashed. So the operator must confirm that the validators without one have never signed.
+    // A missing signing history could get a validator slashed. So if a validator has no history, the operator must confirm that it has
+    // never signed.
     let keys_with_history = history.keys();
     let without_history: Vec<_> =
         owner.validators.into_iter().filter(|key| !keys_with_history.contains(&key.0)).collect();
@@ -240,7 +241,8 @@ fn print_result(
     let advice_to_move =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
     lines.push(advice_to_move.to_owned());
-    // After a split, warn never to run the original keys again. For new keys, warn not to deposit yet.
+    // If existing keys were split, warn the user never to run the original keys again. If the keys are new, warn the user not to deposit
+    // yet.
     let final_advice = if arguments.split_existing_keys { split::AFTERWARDS } else { NOT_YET };
     lines.push(final_advice.to_owned());
     terminal::say(&lines.join("\n"))

@@ -54,7 +54,7 @@ fn protect(
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
             // Convert the keystores of former locks first. If the command is interrupted, the current keystores still have the old
-            // passphrase, so it can be run again.
+            // passphrase. So the operator can run the same command again.
             if settings.is_own_keystores(from) {
                 convert_former_keystores(place, old.as_ref(), new.as_ref())?;
             }
@@ -74,8 +74,8 @@ fn convert_separately_hint(directory: &Path) -> String {
     )
 }
 
-/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores, so that a failure
-/// leaves them unchanged.
+/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores. A failure here then
+/// leaves the current keystores unchanged.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,

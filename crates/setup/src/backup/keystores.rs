@@ -1,5 +1,5 @@
-//! Reads the keystores for a backup, and tests that each keystore decrypts. The node deletes its former key shares once a backup exists, so
-//! that backup must be usable.
+//! Reads the keystores for a backup, and tests that each keystore decrypts. Once a backup exists, the node deletes its former key shares.
+//! The backup must therefore be usable.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -18,7 +18,8 @@ pub(super) struct Keystores {
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
-    /// Whether the passphrase is missing or wrong. If so, keystores that need it are backed up unchecked.
+    /// Whether the passphrase is missing or wrong. If so, the backup includes the keystores that need the passphrase, but does not check
+    /// them.
     pub(super) are_locked: bool,
     /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,
@@ -36,7 +37,8 @@ impl Keystores {
         let (mut found, unreadable_files) = KeystoreDirectory::read(directory, passphrase)?;
         // Skip keystores whose `pubkey` is not in `shares`. A keystore without a `pubkey` is checked after decryption.
         found.retain(|key| shares.contains(key));
-        // If the passphrase is missing or wrong, the keystores that need it cannot be tested. They are backed up as they are.
+        // If the passphrase is missing or wrong, the keystores that need it cannot be tested. Those keystores are copied into the backup
+        // unchanged.
         result.are_locked = !found.accepts_passphrase();
         result.needs_passphrase = found.count_needing_passphrase() > 0;
         // Use only half of the processors, because the node may be running.
@@ -63,7 +65,7 @@ impl Keystores {
             added_count += 1;
         }
         result.missing = shares.len().saturating_sub(added_count);
-        // Ignore unreadable files unless a share is missing: one of them might be its keystore.
+        // If a key share is missing, an unreadable file might be its keystore. Otherwise, unreadable files are ignored.
         if result.missing > 0
             && let Some(error) = unreadable_files.into_iter().next()
         {
@@ -94,7 +96,7 @@ fn check_decrypts(
             "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
              replaced it",
         ),
-        // The passphrase is missing or wrong, so this keystore is backed up untested.
+        // The passphrase is missing or wrong, so this keystore cannot be tested. Include it in the backup anyway.
         None if lacks_passphrase => Ok(()),
         None => unfit("does not open with the passphrase of the others. Put an undamaged copy there"),
     }

@@ -68,7 +68,7 @@ impl Content {
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
-    /// Where the node's current lock stands in the sequence of the cluster's locks.
+    /// The position of the node's current lock in the cluster's sequence of locks.
     pub generation: Generation,
     /// The last epoch in which the restored shares may sign. The epoch is known only if the node has proof that its lock was replaced.
     pub last_epoch: Option<Epoch>,
@@ -86,7 +86,7 @@ impl Recovering<'_> {
     pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
         let Label { generation, node, .. } = parcel.label();
         if node != self.node {
-            // The error tells the operator which file to fetch: parcel files are named by operator number.
+            // Parcel files are named by operator number, so the error can say which file to fetch.
             return Err(Error::Parcel(
                 "it is that of another operator. Take the file with your number in the present cluster",
             ));
@@ -104,8 +104,8 @@ impl Recovering<'_> {
     /// Decrypts a parcel of key shares, and checks the shares against `new_lock`, the cluster lock that they belong to.
     ///
     /// # Errors
-    /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is not the parcel's lock, is invalid, or has other validators or
-    /// shares.
+    /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is invalid, or if the parcel was made for another lock. The
+    /// validators in `new_lock` must match this cluster's, and this node's shares in `new_lock` must match the parcel's.
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
@@ -134,8 +134,8 @@ impl Recovering<'_> {
 
     /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
     ///
-    /// If the parcel replaces the key shares and names the old shares' last epoch, the result forbids signing through that epoch. Otherwise
-    /// it has one empty entry per added validator.
+    /// The parcel may replace the key shares and name the old shares' last epoch. In that case, the history forbids signing up to and
+    /// including that epoch. Otherwise, the history has one empty entry per added validator.
     ///
     /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
     /// signs anything.
@@ -172,8 +172,8 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a parcel of newer key shares and its cluster lock `new_lock`, and adds both to the files to restore. When the restored node
-    /// starts, it adopts them as if a peer had sent them.
+    /// Checks a parcel of newer key shares, and the matching cluster lock `new_lock`. Then adds both to the files that will be restored.
+    /// When the restored node starts, it adopts the parcel and the lock as if a peer had sent them.
     ///
     /// # Errors
     /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
@@ -181,7 +181,7 @@ impl Backup {
         let (lock, node) = self.membership()?;
         let secret_file =
             self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY))?;
-        // The parcel must be newer than the backup's shares, whose start is stored in the file `SHARES_BEGIN`.
+        // The parcel must be newer than the key shares in the backup. The file `SHARES_BEGIN` says when those shares began to sign.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);

@@ -16,7 +16,7 @@ use crate::Error;
 
 const BOTH_INTERCHANGE_AND_RESPONSE: &str = "it is a history with another one inside: give each its own file";
 
-/// The two fields that tell a response of the keymanager API from a plain interchange file.
+/// The two fields that distinguish a response of the keymanager API from a plain interchange file.
 #[derive(Deserialize)]
 struct KeymanagerResponse<'a> {
     /// Only a response of the keymanager API has this field.

@@ -8,8 +8,8 @@ use crate::history::History;
 use crate::{AttestationEpochs, Interchange, Ledger, Record, Signable, Store, ValidatorHistory};
 
 impl<S: Store> Ledger<S> {
-    /// Exports every validator's history. A client that imports the file permits nothing that this ledger would refuse, whether it keeps a
-    /// minimal or a complete database.
+    /// Exports every validator's history. After importing the file, another client refuses everything that this ledger would refuse. That
+    /// holds for both minimal and complete slashing protection databases.
     ///
     /// Pruned records are represented by a single record at the floor, without a signing root.
     pub fn export(&self) -> Interchange {
@@ -36,7 +36,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         if is_covered_by_floor {
             continue;
         }
-        // If an imported history was slashable, a record's source can be below the floor while its target is above, or the reverse.
+        // An imported history may have been slashable. A record can then have its source below the floor and its target above the floor, or
+        // the reverse.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
             // Exporting this record would give the importing client a lower floor than ours. Export only the highest source and target
@@ -71,8 +72,8 @@ fn exported_record(history: &History, what: Signable) -> Record {
     }
 }
 
-/// Removes the record's signing root if this ledger would refuse to sign the message again. An importing client that knew the root would
-/// permit the message.
+/// Removes the record's signing root if this ledger would refuse to sign the message again. With the root, a client that imports the record
+/// would allow the message to be signed again.
 fn strip_root_if_refused(history: &History, record: Record) -> Record {
     match record.signing_root {
         Some(root) if history.judge(record.what, root).is_ok() => record,

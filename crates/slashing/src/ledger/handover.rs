@@ -1,5 +1,5 @@
-//! The *handover* is the last epoch of a ledger's key shares. New shares take over after it. The ledger *promises* the handover by storing
-//! the epoch and refusing everything later.
+//! The *handover* is the last epoch in which a ledger's key shares may sign. After that epoch, new shares take over. To *promise* the
+//! handover, the ledger stores the epoch and refuses all later blocks and attestations.
 
 use eth::Epoch;
 
@@ -12,18 +12,18 @@ impl<S: Store> Ledger<S> {
         self.handover
     }
 
-    /// Returns the latest epoch in which any validator has a recorded attestation target or block, or epoch 0 if there is none.
+    /// Returns the latest epoch among all validators' recorded blocks and attestation targets. Returns epoch 0 if nothing is recorded.
     pub fn signed_up_to(&self, slots_per_epoch: u64) -> Epoch {
         let marks = self.histories.values().map(History::watermark);
         marks.fold(Watermark::default(), Watermark::raised_to).epoch(slots_per_epoch)
     }
 
-    /// Stores the handover durably, so that the ledger refuses everything after the handover's last epoch.
+    /// Stores the handover durably. The ledger then refuses all blocks and attestations after the handover's last epoch.
     ///
-    /// The inner result is `Ok` if that limit is in force. It is `Err(epoch)` if the ledger has already permitted a message in `epoch`,
-    /// which is after the last epoch. Nothing is stored in that case.
+    /// The inner result is `Ok` if that limit is in force. If the ledger has already permitted a message in a later epoch, `Err` holds that
+    /// epoch, and nothing is stored.
     ///
-    /// If a lower last epoch is already stored, the lower epoch stays in force, because new shares may rely on it. Only
+    /// New key shares may rely on a limit that is already stored. So this call never moves the limit to a later epoch. Only
     /// [`withdraw_handover`](Ledger::withdraw_handover) removes the limit.
     ///
     /// # Errors
@@ -43,9 +43,9 @@ impl<S: Store> Ledger<S> {
         Ok(Ok(()))
     }
 
-    /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to sign from the next epoch on.
-    /// Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. If a lower last epoch is
-    /// already stored, the lower epoch stays in force.
+    /// Makes the ledger refuse all blocks and attestations after the handover's last epoch. Call this once it is certain that new key
+    /// shares take over in the next epoch. Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has
+    /// later records. If a lower last epoch is already stored, the lower epoch stays in force.
     ///
     /// # Errors
     /// The epoch is out of range, or the store fails or has failed before.

@@ -14,7 +14,7 @@ use crate::{
 /// How much of an imported history is kept (EIP-3076, "advice for minimal and complete databases").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
-    /// Keeps only the watermark, so everything up to the highest source, target and slot is refused.
+    /// Keeps only the watermark: the highest source epoch, target epoch and slot. The ledger then refuses everything up to that watermark.
     Minimal,
     /// Keeps the newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] blocks with their signing roots. So the ledger can permit
     /// an exact repeat of these messages, which is not slashable. Older records are dropped, and everything at or below them is refused.
@@ -26,10 +26,10 @@ pub enum Strategy {
 pub struct Imported {
     /// The validators that are in both the ledger and the file.
     pub validators: Vec<GroupKey>,
-    /// Keys of the file that the ledger does not know. Nothing was imported for them.
+    /// Validator keys that are in the file but are not registered in the ledger. Nothing was imported for them.
     pub unknown: Vec<PublicKeyBytes>,
-    /// Imported records that conflict with another record in the file or the ledger, so the validator might be slashable. They are imported
-    /// anyway: an extra record never permits more signing.
+    /// Imported records that conflict with another record in the file or the ledger. A conflict means that the validator might be
+    /// slashable. An extra record never permits more signing, so these records are imported anyway.
     pub conflicts: Vec<Conflict>,
 }
 
@@ -128,8 +128,8 @@ impl Merge {
         }
     }
 
-    /// Notes each imported record that is slashable together with the history or with an earlier imported record. Pruned records are not
-    /// compared.
+    /// Compares each imported record with the history and with the records imported before it. Adds slashable records to `self.conflicts`.
+    /// Pruned records are not compared.
     fn note_conflicts(&mut self, records: &[Record]) {
         let mut seen = self.history.clone();
         for record in records.iter().filter(|record| !self.history.holds(record)) {
@@ -148,8 +148,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Forbids signing our recorded messages again if they conflict with an imported record. Such a message may never have been signed, so
-    /// signing it now could be slashable.
+    /// Finds our own records that conflict with an imported record, and forbids repeating their messages. Such a message may have been
+    /// recorded but never signed, so signing it now could be slashable.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -161,12 +161,13 @@ impl Merge {
             }
         }
         for own in to_forbid {
-            // That message must not be signed again. Add a copy without a signing root, which conflicts even with the same message.
+            // The message recorded in `own` must not be signed again. So add a copy of the record with no signing root. Even the identical
+            // message conflicts with that copy.
             self.keep(Record { signing_root: None, ..own });
         }
     }
 
-    /// Whether the history lacks this record, and has another record that conflicts with it.
+    /// Whether `record` is new to the history and conflicts with an existing record.
     fn is_new_and_conflicting(&self, record: &Record) -> bool {
         !self.history.holds(record) && self.history.conflict(record).is_some()
     }
@@ -192,7 +193,8 @@ impl Merge {
         for record in recent {
             let is_new = !earlier_history.holds(record);
             let has_conflict = is_new && earlier_history.conflict(record).is_some();
-            // An imported record that conflicts with the history loses its signing root, so that the ledger never signs it again.
+            // If an imported record conflicts with the history, store it without its signing root. The ledger then never permits that
+            // message again.
             let signing_root = if has_conflict { None } else { record.signing_root };
             self.keep(Record { signing_root, ..*record });
         }
@@ -201,7 +203,7 @@ impl Merge {
 
 /// Whether `record` is slashable together with one of the `others`.
 fn conflicts_with_any(record: Record, others: &[&Record]) -> bool {
-    // The slashing conditions are implemented by `History`, so the record is put into a history of its own.
+    // `History` implements the slashing conditions. To use them, put the record into a new `History`.
     let mut history = History::default();
     history.record(record);
     others.iter().any(|other| history.conflict(other).is_some())

@@ -1,8 +1,8 @@
-//! Assertions that run after the ledger is read and before it is written. A failure ends the node, because missing duties is better than
-//! risking a slashing.
+//! Assertions that run after the ledger is read and before it is written. A failed assertion stops the node, because a missed duty is
+//! better than the risk of a slashing.
 //!
-//! Only a bug in this crate can make an assertion fail. The assertions do not depend on which records are stored, because an import can add
-//! conflicting ones.
+//! Only a bug in this crate can make an assertion fail. An import can add conflicting records, so the assertions must hold for any set of
+//! records.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use cluster::GroupKey;
 use crate::history::History;
 use crate::{Batch, Contents, Record, Watermark};
 
-/// Asserts that the watermarks in memory equal those in the store. Loading prunes old records, and must not lose their restrictions.
+/// Asserts that the watermarks in memory equal those in the store. Old records are pruned while the ledger loads. The watermarks must still
+/// forbid everything that those records forbade.
 pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents: &Contents) {
     let floors = contents.validators.iter().map(|(key, floor)| (key, Watermark::from(*floor)));
     let records = contents.records.iter().map(|(key, record)| (key, Watermark::of(record.what)));
@@ -29,7 +30,7 @@ pub(super) fn assert_not_slashable(history: &History, record: &Record) {
     assert_eq!(history.conflict(record), None, "a slashable signature was about to be permitted");
 }
 
-/// Asserts that the batch does not register a validator again, lower a floor, or write for an unknown validator.
+/// Panics if the batch registers a validator twice, lowers a floor, or writes data for an unknown validator.
 pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, batch: &Batch) {
     assert!(
         !batch.validators.iter().any(|key| histories.contains_key(key)),

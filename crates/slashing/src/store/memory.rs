@@ -1,4 +1,4 @@
-//! A store in memory that behaves like a disk, for tests and the simulator.
+//! An in-memory store for tests and the simulator. It behaves like a disk.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ impl MemoryStore {
         self.next_fault = Some(fault);
     }
 
-    /// Returns how many commits succeeded: each is one write and one sync.
+    /// Returns the number of successful commits. Each commit is one write and one sync.
     pub fn commits(&self) -> usize {
         self.commits
     }

@@ -28,12 +28,12 @@ const DEFINITION: Wanted = Wanted {
     remedy: "One operator creates it with `phalanx create dkg`, and all others need a copy",
 };
 
-/// Reads a definition for a key ceremony from a path or an `http(s)` address, without checking it.
+/// Reads the cluster definition for a key ceremony, but does not verify it. `source` is a file path or an `http(s)` address.
 ///
 /// An address is fetched once, with limits of 10 s and 16 MiB.
 ///
 /// # Errors
-/// The source cannot be read or fetched, or is no cluster definition. A cluster lock is refused too.
+/// The source cannot be read or fetched, or is not a cluster definition. A cluster lock is refused too.
 pub async fn load_definition(source: &str) -> Result<Definition, Error> {
     definition_of(load(source, DEFINITION).await?, &shown(source))
 }
@@ -99,7 +99,7 @@ fn read(path: &Path, wanted: Wanted) -> Result<Vec<u8>, Error> {
     super::read(wanted.what, path, wanted.remedy, MAX_BYTES)
 }
 
-/// Returns the source for use in messages, without any secrets of a URL.
+/// Returns `source` in a form that messages can show. If it is a URL, any secrets in it are removed.
 fn shown(source: &str) -> PathBuf {
     match parse_url(source) {
         Some(Ok(url)) => web::shown(&url).into(),

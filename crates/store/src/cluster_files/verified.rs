@@ -1,5 +1,5 @@
-//! A marker file, which records that this node has verified its cluster lock. Later starts then skip the verification, which takes seconds
-//! for thousands of validators.
+//! A marker file records that this node has verified its cluster lock. The verification takes seconds for thousands of validators. With the
+//! marker, the node can skip it at every later start.
 //!
 //! The marker is authenticated with the node's private key, and becomes invalid if any byte of the lock file changes. Without a valid
 //! marker, the lock is verified again.
@@ -34,7 +34,7 @@ impl VerifiedMarker {
         seal.update(b"phalanx verified lock");
         seal.update(&Sha256::digest(json));
         seal.update(&[u8::from(with_wallets)]);
-        // Include the set of checks and the version, so that a release with other checks verifies the lock again.
+        // Also hash the set of checks and the version. A release with different checks will then verify the lock again.
         seal.update(&cluster::CHECKS.to_le_bytes());
         seal.update(env!("CARGO_PKG_VERSION").as_bytes());
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }

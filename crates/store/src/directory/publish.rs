@@ -2,9 +2,9 @@
 //!
 //! Normally the content is written into a temporary directory next to the target, the *draft*. One rename puts the draft in place.
 //!
-//! That fails if the parent is read-only, or if the target is a mount (docker's `-v ./node0:/data`), a link or the current directory. In
-//! these cases the draft lies inside the target. When all files are written, they are moved up into the target. The cluster lock is moved
-//! last, so a directory that has a lock is complete.
+//! That does not work if the parent directory is read-only. It also does not work if the target is a mount (docker's `-v ./node0:/data`), a
+//! link or the current directory. In these cases the draft is created inside the target. When all files are written, they are moved up into
+//! the target. The cluster lock is moved last, so a directory that has a lock is complete.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -30,7 +30,7 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
     Refuse,
-    /// Overwrite a leftover draft. Use this only when rewriting the same keys, because the draft might be their only copy.
+    /// Overwrite a leftover draft. The draft might hold the only copy of some keys. So use this only when writing the same keys again.
     Replace,
 }
 
@@ -43,11 +43,11 @@ pub fn require_free(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Refuse).map(|_| ())
 }
 
-/// Checks that a node's files can be written to the directory, which must be missing or empty. The unfinished files of a killed run are
-/// tolerated, because [`write_node`](super::write_node) replaces them.
+/// Checks that a node's files can be written to the directory, which must be missing or empty. A killed process may have left unfinished
+/// files. These do not count, because [`write_node`](super::write_node) replaces them.
 ///
 /// # Errors
-/// The directory has files ([`Error::NotEmpty`]). The call also fails if the path is no directory, or is read-only.
+/// The directory contains files ([`Error::NotEmpty`]). The call also fails if the path is not a directory, or is read-only.
 pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Replace).map(|_| ())
 }
@@ -86,8 +86,8 @@ pub(super) fn publish(
     }
 }
 
-/// Checks that the directory is writable, and is missing, empty or left over from a killed run. Returns where to put the *draft*, the
-/// temporary directory into which the content is written first.
+/// Checks that the directory can be written. It must also be missing, empty or left over from a killed run. Returns where to put the
+/// *draft*. The draft is a temporary directory that receives the content first.
 fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
     let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
         Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
@@ -106,7 +106,8 @@ fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace
     if has_files && !has_old_draft {
         return Err(Error::NotEmpty { path: directory.to_owned() });
     }
-    // A sibling draft is renamed over the directory, which must not even contain `lost+found`.
+    // With `Sibling`, a rename replaces the directory with the draft. That works only if the directory is completely empty, without even
+    // `lost+found`.
     if file_names.is_empty() && can_be_replaced(directory).map_err(|cause| write_error(directory, cause))? {
         return Ok(DraftPlace::Sibling);
     }
@@ -133,14 +134,15 @@ fn require_creatable(directory: &Path) -> Result<(), Error> {
 /// Checks that the directory is writable, by creating a directory in it.
 fn require_writable(directory: &Path) -> io::Result<()> {
     let trial = directory.join(format!(".phalanx.trial-{}", std::process::id()));
-    // Remove any trial directory left by a killed run. Its name contains the process ID, which repeats in a container.
+    // A killed process may have left a trial directory with the same name, so remove it. The name contains the process ID, but in a
+    // container that ID can be the same on every run.
     let _ = fs::remove_dir(&trial);
     fs::create_dir(&trial)?;
     fs::remove_dir(&trial)
 }
 
-/// Whether a rename can replace this empty directory. A mount point cannot be renamed, and no check detects every kind. So try: rename the
-/// directory, then rename it back.
+/// Whether a rename can replace this empty directory. A mount point cannot be renamed, and no check detects every kind of mount point. So
+/// this function renames the directory as a test, and then renames it back.
 fn can_be_replaced(directory: &Path) -> io::Result<bool> {
     if directory.is_symlink() {
         return Ok(false);
@@ -153,7 +155,8 @@ fn can_be_replaced(directory: &Path) -> io::Result<bool> {
     fs::rename(&away, directory).map(|()| true)
 }
 
-/// Moves everything out of the draft, the cluster lock last. Removes what was moved if one step fails.
+/// Moves all files from `draft` into `directory`. The cluster lock is moved last. If a step fails, removes the files that were already
+/// moved.
 fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     keep_private(draft, directory)?;
     let mut file_names: Vec<OsString> = entry_names(fs::read_dir(draft)?)?;
@@ -164,7 +167,8 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
         let place = directory.join(&name);
         // A killed attempt may have left a file of this name in the directory.
         remove(&place);
-        // The sync makes all earlier moves durable first. So after a crash, the lock is there only if all other files are.
+        // Sync before each rename, so that all earlier renames are durable. The cluster lock moves last. If it is in place after a crash,
+        // so are all other files.
         let result = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
         moved.push(place);
         if let Err(error) = result {
@@ -209,7 +213,8 @@ pub(super) fn split(directory: &Path) -> Option<(PathBuf, String)> {
     Some((parent.unwrap_or(Path::new(".")).to_owned(), name))
 }
 
-/// Returns the name of the draft for `name`. Every run uses the same name, so that it finds the secrets that a killed run has left.
+/// Returns the name of the draft for `name`. A killed run may leave secrets in its draft. Every run uses the same name, so the next run
+/// finds them.
 pub(super) fn draft_name(name: &str) -> String {
     format!(".{name}.draft")
 }
@@ -246,7 +251,7 @@ fn clear_draft(draft: &Path) -> io::Result<()> {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        // After a successful rename, nothing is left to remove. After an error, the draft may contain secrets and must go.
+        // After a successful rename, nothing is left to remove. After an error, the draft may still contain secrets, so it must be deleted.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

@@ -1,5 +1,5 @@
-//! After a change of fee recipients, blocks that pay the former recipient are still accepted for a grace period. This module stores when
-//! that period ends. Operators often restart their nodes right after such a change, and the period must survive the restart.
+//! Stores the end of the grace period for former fee recipients. During that period, the node still accepts blocks that pay a former
+//! recipient. Operators often restart their nodes right after changing a recipient, so the period must survive a restart.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     entries.into_iter().map(validator).collect()
 }
 
-/// Returns the content of the file of former fee recipients. The JSON has each validator's current and former recipients.
+/// Serializes each validator's current and former fee recipients as JSON, for the file at [`path`].
 pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     let entry = |(key, config): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
@@ -47,11 +47,11 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the current and former fee recipients that an old node hands over to its successor after a change of the cluster. `path` is the
-/// old node's file, and `in_effect` has the registrations that are in effect.
+/// Returns the current and former fee recipients for the new node after a cluster change. They come from the old node's file at `path`, and
+/// from the registrations in `in_effect`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the successor would take the
-/// lock's recipient for the former one, and accept it for two epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the new node would assume
+/// that the cluster lock names the former recipient. It would then accept that address for two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

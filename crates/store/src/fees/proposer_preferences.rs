@@ -36,7 +36,8 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit in the lock's registrations, if it is only a default. `None` if the operators chose it.
+    /// The gas limit of the registrations in the cluster lock. `Some` if that limit is only a default, and `None` if the operators chose
+    /// it.
     lock_default_gas_limit: Option<u64>,
 }
 
@@ -45,15 +46,16 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit to request: the operators' explicit choice, else the network's scheduled limit, else `registered`.
+    /// The gas limit to request. This is the limit that the operators chose, if any. The first fallback is the network's scheduled limit,
+    /// and the second is `registered`.
     pub wanted: u64,
 }
 
 impl PreferenceStore {
     /// Reads the preferences that were published before the restart.
     ///
-    /// This node accepts any block that pays a fee recipient named in these preferences. An altered file could redirect fees, so the
-    /// signatures are verified.
+    /// These preferences name fee recipients, and this node accepts any block that pays one of them. An altered file could redirect fees,
+    /// so the signatures are verified.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
@@ -92,24 +94,24 @@ impl PreferenceStore {
 
     /// Returns a validator's registered gas limit, and the limit to request for its blocks.
     ///
-    /// `registered` is the operators' override (`changed`) if there is one, or else the lock's limit. `wanted` equals `registered`, unless
-    /// that is a default value and the network has a `scheduled` limit.
+    /// `registered` is the operators' override, `changed`. Without an override, it is the limit in the cluster lock. `wanted` normally
+    /// equals `registered`. But if `registered` is only a default, the network's `scheduled` limit takes precedence.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // A limit that equals our default or the lock's default counts as not chosen by the operators.
+        // If the limit equals our default or the lock's default, assume that the operators did not choose it.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
     }
 
-    /// Records signed preferences, and returns the preferences to send. If a proposal already has recorded preferences, returns those
-    /// instead. Blocks on disk I/O.
+    /// Stores the signed proposer preferences, and returns the preferences to send. If preferences for the same proposal were stored
+    /// earlier, returns the earlier ones instead. Blocks on disk I/O.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
     ) -> Vec<SignedProposerPreferences> {
-        // The mutex around the file's path is held until the end, so that only one call writes the file at a time.
+        // Hold this mutex until the function returns, so that only one call writes the file at a time.
         let locked_path = self.0.file.lock();
         let mut known_preferences = self.0.preferred.lock();
         // The previous slot's block may still be in progress, so the preferences for that slot are kept.
@@ -120,7 +122,7 @@ impl PreferenceStore {
             .collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
         let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
-        // The engine's task also locks the preferences, and must never wait for the disk. So they are unlocked before the write.
+        // Release the mutex before writing to disk. The engine's task needs the same mutex, and must never wait for the disk.
         drop(known_preferences);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
         if let Some(path) = locked_path.as_ref()

@@ -64,7 +64,8 @@ impl Registrations {
 
     /// Starts to verify the lock's registrations on a background thread. Call this after all other checks of the lock have passed.
     ///
-    /// An invalid registration cancels `shutdown`. If all are valid, the marker of a verified lock is written.
+    /// If a registration is invalid, the node is shut down through the `shutdown` token. If all registrations are valid, the lock is marked
+    /// as verified.
     fn verify(
         lock: Arc<Lock>,
         lock_file: &Path,
@@ -101,7 +102,8 @@ impl Registrations {
         self.changed.lock().get(key).copied()
     }
 
-    /// Waits until the lock's registrations are verified, and returns the registrations in effect. Returns `None` if any is invalid.
+    /// Waits until the registrations in the cluster lock are verified. Returns `None` if one of them is invalid. Otherwise, returns the
+    /// registrations that currently apply.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
         let verified = self.verdict.clone().await.ok()?;
         let mut all = verified.to_vec();

@@ -20,7 +20,7 @@ const MAX_REQUEST_BYTES: u64 = 16 << 10;
 /// The maximum size of a reply. A full page of the ledger has less than a megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
-/// If a node does not understand a request, the text of its refusal begins with these words. That holds for every release.
+/// A node refuses a request that it does not understand. In every release, the refusal begins with these words.
 pub(super) const UNREADABLE: &str = "the request cannot be read";
 
 /// The timeout for reading a request or writing a message.
@@ -61,14 +61,15 @@ pub(super) enum PageReply {
     Refused(String),
 }
 
-/// Sends a command about the last epoch of the key shares to the node at this socket. Returns `None` if no node listens there.
+/// Sends a command to the node at `socket`. The command concerns the last epoch in which the key shares may sign. Returns `None` if no node
+/// listens there.
 pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) -> io::Result<Option<Reply>> {
     exchange(socket, &Request { lock_hash, question: Question::Handover(command) }).await
 }
 
 /// Requests a page of the ledger from the node at this socket. Returns `None` if no node listens there.
 pub(super) async fn request_page(socket: &Path, page: PageRequest) -> io::Result<Option<PageReply>> {
-    // The node ignores the lock hash of a request for a page, so zero is sent.
+    // When a page is requested, the node ignores the lock hash. So send zero.
     exchange(socket, &Request { lock_hash: Root::ZERO, question: Question::Read(page) }).await
 }
 

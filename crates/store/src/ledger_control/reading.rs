@@ -19,17 +19,18 @@ pub struct LedgerContents {
     pub lock_hash: Root,
     /// The histories of all validators in the ledger, in ascending order of their keys.
     pub history: Interchange,
-    /// The epoch after which the ledger refuses to sign because new key shares take over, if the ledger has stored one.
+    /// The last epoch of the key shares, if the ledger has stored one. After that epoch, new shares take over, and the ledger refuses
+    /// blocks and attestations.
     pub handover: Option<Handover>,
     /// Whether the contents came from a running node, which continues to sign.
     pub is_node_running: bool,
 }
 
-/// Reads a ledger of any cluster, through its node if that is running. Reading the file of a stopped node blocks the thread, so only the
-/// command line may call this function.
+/// Reads a ledger of any cluster. If the ledger's node is running, asks that node for the contents. Otherwise reads the file, which blocks
+/// the thread. So only the command line may call this function.
 ///
 /// # Errors
-/// The file is missing or damaged, or another process has it open and does not serve its contents.
+/// The file is missing or damaged. Also fails if another process has the file open but does not serve the contents.
 pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> {
     let failed = |why: String| Error::LedgerRead { ledger: path.to_owned(), why };
     let socket = socket_path(path);
@@ -39,7 +40,7 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
         let reply = codec::request_page(&socket, request).await;
         let (lock_hash, mut page) = match reply {
             Ok(Some(PageReply::Page { lock_hash, page })) => (lock_hash, page),
-            // The node does not understand the request for a page, so its release predates that request.
+            // The node does not understand the request. So it runs an older release that cannot send pages of the ledger.
             Ok(Some(PageReply::Refused(reason))) if reason.starts_with(codec::UNREADABLE) => {
                 let why = "its node runs an earlier release, which does not hand out its ledger. Restart the node with this \
                            release, or stop it for this command";
@@ -67,7 +68,7 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
                 is_node_running: true,
             });
         }
-        // The pages must advance through the keys, or this loop would never end.
+        // Each page must end with a higher key than the previous page. Otherwise this loop would never end.
         let is_repeated = request.after.zip(last_key).is_some_and(|(previous, current)| current <= previous);
         if is_repeated {
             return Err(failed("its node repeats itself. Stop it for this command".to_owned()));

@@ -19,7 +19,8 @@ use crate::{DataDirectory, names};
 /// How many connections can queue while one is served.
 const BACKLOG: u32 = 8;
 
-/// The pause after a failed accept. The failure means that the system lacks a resource, so an immediate retry would fail too.
+/// The pause after the server fails to accept a connection. The failure means that the system lacks a resource, so an immediate retry would
+/// fail too.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns the path of the control socket that belongs to this ledger.
@@ -68,8 +69,8 @@ impl Drop for ControlServer {
     }
 }
 
-/// Creates the control socket. The caller has locked the ledger, so an existing socket is stale and is replaced. Any other file
-/// is an error.
+/// Creates the control socket. The caller has locked the ledger, so an existing socket is stale and is replaced. Fails if any other kind of
+/// file is at `path`.
 fn listen(path: &Path) -> io::Result<UnixListener> {
     if fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket()) {
         fs::remove_file(path)?;
@@ -101,7 +102,7 @@ async fn serve_one(
         }
     };
     match request.question {
-        // The lock hash is not checked for reading, because the client might not know the cluster lock.
+        // A client that only reads might not know the cluster lock, so the lock hash is not checked here.
         Question::Read(page_request) => {
             let reply = match ledger.page(page_request).await {
                 Ok(page) => PageReply::Page { lock_hash, page },
@@ -120,15 +121,15 @@ async fn serve_one(
     }
 }
 
-/// Builds the reply that refuses a command for another cluster. `lock_hash` identifies this node's lock.
+/// Builds the refusal for a command that was meant for another cluster. `lock_hash` identifies this node's lock.
 fn refuse_other_cluster(lock_hash: Root) -> Reply {
     Reply::Refused(format!(
         "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
     ))
 }
 
-/// Executes and logs a ledger command. During this node's own ceremony, refuses commands from other processes, except the query for the
-/// shares' last epoch.
+/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. Those processes may only
+/// ask whether the key shares have a last epoch.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -145,11 +146,11 @@ async fn execute_command(
     reply
 }
 
-/// Refuses another process's command while the node runs a ceremony of its own. Call this only for commands from another process, which
-/// never belong to the node's own ceremony.
+/// Refuses another process's command while the node runs a ceremony of its own. Call this only for commands from another process. Such
+/// commands never belong to the node's own ceremony.
 ///
-/// A ceremony stores an expiry epoch for the key shares in the ledger, but the ledger does not record which ceremony stored it. So a second
-/// ceremony could remove that expiry, or mistake it for its own.
+/// A ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record which ceremony wrote it. So a second ceremony
+/// could remove that expiry, or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     // `Command::Unchanged` only asks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {

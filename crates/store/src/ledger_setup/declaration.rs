@@ -19,19 +19,19 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// Why the file cannot be renamed to mark it as imported. If set, do not create a ledger from the file: it would be imported again,
-    /// outdated, if the ledger were lost.
+    /// Why the file cannot be renamed to mark it as imported. If this is set, do not create a ledger from the file. If that ledger were
+    /// ever lost, the node would import the outdated file again.
     pub(super) marking_error: Option<io::Error>,
 }
 
 impl Declaration {
-    /// Whether the file can be renamed after its import, so that it is never imported into a second ledger.
+    /// Whether the file can be renamed after its import. Renaming ensures that the file is never imported into a second ledger.
     pub(super) fn can_be_marked_imported(&self) -> bool {
         self.marking_error.is_none()
     }
 }
 
-/// Returns the paths at which a declared history can be: next to the lock, then next to the ledger.
+/// Returns the paths to search for a declared signing history: first next to the cluster lock, then next to the ledger.
 pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     let mut places = vec![data.path(names::SIGNING_HISTORY)];
     if data.ledger().parent() != data.lock().parent() {
@@ -51,10 +51,10 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-/// Reads all *declarations*: the files with signing histories that wait for their import into the ledger. If a file omits the network or
-/// the validators, they are taken from `owner`.
+/// Reads all *declarations*. A declaration is a file whose signing history still has to be imported into the ledger. If a file omits the
+/// network or the validators, they are taken from `owner`.
 ///
-/// A file is marked as imported by renaming it, so also checks that it can be renamed.
+/// After the import, each file is renamed to mark it as imported. So this function also checks that the files can be renamed.
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
     let declaration = |path: PathBuf| {
         let history = read(&path, owner)?;
@@ -67,13 +67,14 @@ pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declar
 /// Reads a file with a signing history, and checks that it can be imported into the owner's ledger.
 fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     let mut declared = read_history(path)?;
-    // An empty history means that none of the owner's validators has ever signed. It has no records that need a check.
+    // An empty history means that none of the owner's validators has ever signed. So there are no records to check.
     if directory::is_empty_history(&declared) {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
         declared.add_never_signed(owner.validators.iter().map(|key| key.0));
         return Ok(declared);
     }
-    // The root is zero if the file was written before the network was known. Such a history applies to the owner's network.
+    // The root is zero if the file was written before the network was known. In that case, assume that the history is for the network of
+    // `owner`.
     if declared.metadata.genesis_validators_root.is_zero() {
         declared.metadata.genesis_validators_root = owner.genesis_validators_root;
     }
@@ -93,8 +94,8 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
-    // Try the last candidate separately: its failure gets a different error message. The list is never empty, since it has the path next to
-    // the lock.
+    // The last candidate is tried separately, because its failure gets a different error message. The list always contains the path next to
+    // the lock, so it is never empty.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {
@@ -112,7 +113,8 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     }
 }
 
-/// Turns the error for a read-only location into advice to choose another path for the ledger. Other errors are returned unchanged.
+/// If `error` is about a read-only location, returns an error that advises another path for the ledger. Other errors are returned
+/// unchanged.
 pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     match error {
         Error::Write { path, cause } if is_read_only(&cause) => {
@@ -125,8 +127,8 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     }
 }
 
-/// Checks that the file can be renamed to mark it as imported. That needs a writable directory, and a file that is no mount point. Without
-/// this check, the rename would fail only after the ledger was created.
+/// Checks that the file can be renamed to mark it as imported. The directory must be writable, and the file must not be a mount point.
+/// Without this check, the rename would fail only after the ledger was created.
 pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     let trial = with_suffix(path, ".trial");
     // A failed removal is ignored, because it only leaves an unused file behind.
@@ -134,8 +136,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     // A killed run may have left the trial file.
     remove_trial_file();
 
-    // Create a file to test whether the directory would allow a rename. Ignore errors other than "permission denied" and "read-only": on a
-    // full disk, creating fails but renaming works.
+    // Create a file to test whether the directory would allow a rename. On a full disk, creating a file fails even though a rename would
+    // work. So only the errors "permission denied" and "read-only" count.
     let created = fs::File::create_new(&trial).map(drop);
     remove_trial_file();
     if let Err(error) = created
@@ -144,7 +146,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
         return Err(error);
     }
 
-    // Test whether the file can be renamed. A mount point cannot, and linking it fails with `CrossesDevices`. Other errors prove nothing.
+    // A file that is a mount point cannot be renamed. To detect that case, try a hard link, which then fails with `CrossesDevices`. Other
+    // errors prove nothing.
     let linked = fs::hard_link(path, &trial);
     remove_trial_file();
     match linked {
@@ -153,8 +156,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the error shows that a path is permanently unwritable for this user. `CrossesDevices` counts too, because it shows that the file
-/// is a mount point, which cannot be renamed.
+/// Whether the error shows that a path is permanently unwritable for this user. This includes `CrossesDevices`: the file is then a mount
+/// point, and cannot be renamed.
 fn is_read_only(error: &io::Error) -> bool {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem};
     matches!(error.kind(), CrossesDevices | PermissionDenied | ReadOnlyFilesystem)

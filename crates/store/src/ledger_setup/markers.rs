@@ -1,8 +1,9 @@
-//! Two marker files beside the ledger. Each is written at a node's first start, and makes later starts continue an unfinished safety check.
+//! Two marker files beside the ledger. Each is written when a node first starts. After a restart, the marker tells the node to continue an
+//! unfinished safety check.
 //!
-//! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So the first
-//! start begins a check that watches for such attestations. Later starts continue the check while the marker exists, but never begin a new
-//! one: that would mistake the cluster's own attestations for another client's.
+//! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So at its
+//! first start, the node watches for such attestations. After a restart, the node continues this check if the marker still exists. It never
+//! begins a new check, which would mistake the cluster's own attestations for another client's.
 //!
 //! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
 //! the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until the
@@ -32,8 +33,8 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Keys that were split, or that came with a history, were used by another client that might still run. But a history that reaches the
-    // current epoch is probably this cluster's own, so it does not count.
+    // Another client has used the keys if they were split or came with a signing history. That client might still be running. One
+    // exception: a history that reaches the current epoch probably comes from this cluster itself.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -42,7 +43,8 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     Ok(needs_check)
 }
 
-/// Whether the cluster was made by splitting existing keys, and this node has yet to run the doppelganger check of its first start.
+/// Whether this node still has to run the doppelganger check of its first start. This applies only if the cluster was made by splitting
+/// existing keys.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -51,13 +53,13 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// The client that signed an imported history might still be running, so this requests a doppelganger check for the node's first start.
-/// Returns whether the check's marker was written.
+/// Requests a doppelganger check for the node's first start. An imported history comes from another client, and that client might still be
+/// running. Returns whether the marker file for the check was written.
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///
-/// Does nothing if a node has already run here, or after a resharing: the old shares still sign until the handover, and would look like a
-/// doppelganger.
+/// Does nothing if a node has already run here. Also does nothing after a resharing, because the old shares keep signing until the handover
+/// and would look like a doppelganger.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -66,7 +68,8 @@ pub fn begin_doppelganger_check_at_import(
     last_target: Epoch,
     now: Option<Epoch>,
 ) -> Result<bool, Error> {
-    // A ceremony for new key shares writes a history that reaches into the future, up to the handover.
+    // A ceremony for new key shares writes a signing history that ends at the handover epoch. So a target epoch in the future indicates
+    // such a ceremony.
     let is_from_changed_cluster = now.is_some_and(|current| last_target > current);
     if is_from_changed_cluster {
         return Ok(false);
@@ -79,8 +82,8 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the old key shares might still sign. True if a history awaiting import has an attestation in epoch `now` or later. If `now` is
-/// unknown, any attestation counts.
+/// Whether the old key shares might still sign. Looks at the signing histories that are not imported yet. Returns true if any of them has
+/// an attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -113,7 +116,7 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
 }
 
 /// Whether the history's last attestation is before the current epoch. If so, the keys were used elsewhere and need a doppelganger check.
-/// An attestation in the current epoch or later is probably this cluster's own.
+/// An attestation from the current epoch or later probably comes from this cluster.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -124,11 +127,11 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
     history.last_target(include_every_validator)
 }
 
-/// The files, apart from the ledger, that show that Phalanx has run in a directory.
+/// Each of these files shows that Phalanx has run in a directory. The ledger shows that too, but is not listed here.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Returns a file that shows that Phalanx has used this directory. If there is one, the caller must not create an empty ledger: an earlier
-/// ledger might have been lost.
+/// Looks for a file left by an earlier use of Phalanx in this directory. If such a file exists, an earlier ledger might have been lost, so
+/// the caller must not create an empty ledger.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -161,19 +164,19 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a directory in which Charon has run, so that the next start creates an empty ledger. A marker file records that this ledger
-/// lacks Charon's signatures.
+/// Prepares a data directory that Charon has used before. At its next start, the node then creates an empty ledger. A marker file records
+/// that this ledger lacks Charon's signatures.
 ///
 /// # Errors
 /// The files cannot be written.
 pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
-    // Write the marker before the empty history. Alone, that history would claim that the validators have never signed.
+    // Write the marker before the empty history. Without the marker, the empty history would claim that the validators have never signed.
     directory::replace_file(&data.path(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(data, &directory::empty_history()).map(drop)
 }
 
-/// Deletes the marker file which says that the ledger may lack the signatures of an earlier Charon node. Call this once the ledger is
-/// trusted.
+/// Deletes the Charon marker file. The marker means that the ledger may lack the signatures of an earlier Charon node. Call this once the
+/// ledger is trusted.
 pub fn remove_charon_marker(data: &DataDirectory) {
     // Usually there is no marker.
     let _ = fs::remove_file(data.path(names::AFTER_CHARON));

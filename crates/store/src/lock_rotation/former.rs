@@ -30,8 +30,8 @@ pub struct FormerShares {
 }
 
 impl FormerShares {
-    /// Lists the node's archived keystores. Skips an archive of the `present` lock, whose shares are still in use, unless the operator has
-    /// left the cluster.
+    /// Lists the node's archived keystores. The key shares of the `present` lock are normally still in use. So an archive of that lock is
+    /// listed only if the operator has left the cluster.
     ///
     /// # Errors
     /// A directory cannot be read.
@@ -49,8 +49,8 @@ impl FormerShares {
         let archives: BTreeSet<PathBuf> =
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
-            // Even the running lock can have an archive: after an interrupted switch, or after the operator has gone back to this lock by
-            // hand. The node still needs the shares in that archive, unless the operator has left the cluster.
+            // Even the current cluster lock can have an archive. That happens if a switch was interrupted, or if the operator has gone back
+            // to this lock by hand. The node still needs the shares in that archive, unless the operator has left the cluster.
             let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
             if is_still_needed {
                 continue;
@@ -78,7 +78,8 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
     String::from_utf8(note).ok()?.trim().parse().ok().map(Epoch)
 }
 
-/// Moves the keystores of these shares into the archive of their former lock. It is safe to repeat the call after a crash at any point.
+/// Moves the keystores of the given key shares into the former cluster lock's archive. It is safe to repeat the call after a crash at any
+/// point.
 pub(super) fn archive_keystores(
     from: &Path,
     shares: &BTreeSet<PublicKeyBytes>,
@@ -86,8 +87,8 @@ pub(super) fn archive_keystores(
     last_epoch: Option<Epoch>,
 ) -> Result<(), Error> {
     let mut keystores = keystores_of(from, shares)?;
-    // Keystores in subdirectories are left alone. They belong to a validator client's layout, in which names repeat and passwords are
-    // elsewhere.
+    // Keystores in subdirectories are left alone. They follow the directory layout of a validator client. There, file names are not unique,
+    // and the passwords are stored elsewhere.
     keystores.retain(|keystore| keystore.parent() == Some(from));
     let to = archive.join(names::KEYSTORES);
     if keystores.is_empty() || from.canonicalize().ok() == to.canonicalize().ok() {
@@ -97,7 +98,7 @@ pub(super) fn archive_keystores(
         replace_file(&archive.join(names::LAST_EPOCH), format!("{last_epoch}\n").as_bytes(), 0o644)?;
     }
     make_directory(&to)?;
-    // Move the password first: a retry looks only for keystores, so it would miss a password left behind.
+    // A retry looks only for keystores, and would miss a leftover password file. So move each password file before its keystore.
     let files: Vec<PathBuf> =
         keystores.into_iter().flat_map(|keystore| [keystore.with_extension("txt"), keystore]).collect();
     for file in &files {

@@ -44,7 +44,7 @@ impl LockRotation {
     /// # Errors
     /// A file cannot be read or written. The switch is then unfinished, and calling this function again resumes it.
     pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
-        // An operating system lock on the directory keeps a second process from switching at the same time.
+        // Take a file lock on the directory, so that no second process can switch at the same time.
         let directory_guard = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
         // An error is ignored, because some file systems do not support file locks.
         let _ = directory_guard.lock();
@@ -128,7 +128,8 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives an outdated next lock: it added validators, but the cluster replaced the key shares before this node switched.
+    /// Archives a next lock that is outdated. That lock added validators, but the cluster replaced the key shares before this node could
+    /// switch to it.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -153,7 +154,8 @@ impl Switching<'_> {
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
-    /// Writes the file with the proofs that locks were replaced. With `add_own_report`, the node first signs its own report of this change.
+    /// Writes the file with the proofs that locks were replaced. If `add_own_report` is true, the node first signs its own report of this
+    /// change.
     fn store_replacement_proofs(&mut self, add_own_report: bool) -> Result<(), Error> {
         if add_own_report && let Some(id) = self.lock_rotation.suggestion() {
             self.replacement_proofs.report(End { last_epoch: self.last_epoch, id });
@@ -192,8 +194,8 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Renumbers the peers' watermarks for the next lock. Moves in the files that come with that lock (`Brought`), and deletes the obsolete
-    /// ones (`Removed`).
+    /// Renumbers the peers' watermarks for the next lock. Moves that lock's files (`Brought`) into the data directory. Deletes obsolete
+    /// files (`Removed`).
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
@@ -204,7 +206,7 @@ impl Switching<'_> {
                     rename_if_there(&self.lock_rotation.directory.join(row.name), &data.path(row.name))?
                 }
                 Switch::Removed => remove_directory(&data.path(row.name))?,
-                // Other steps of the switch handle the files that are marked as replaced.
+                // Files that are marked as `Replaced` are handled by other steps of the switch.
                 Switch::Stays | Switch::Replaced => {}
             }
         }
@@ -212,8 +214,8 @@ impl Switching<'_> {
     }
 }
 
-/// Moves the keystores of these shares from the directory `from` into `to`, each under the lowest free number. Keystores that are already
-/// in `to` are skipped. Fails if a keystore is missing afterwards.
+/// Moves the keystores of these shares from the directory `from` into `to`. Each is renamed to `keystore-N.json`, with the lowest free N.
+/// Keystores that are already in `to` are skipped. Fails if a keystore is missing afterwards.
 fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<(), Error> {
     let missing_shares = || -> Result<BTreeSet<PublicKeyBytes>, Error> {
         let (keystores, _) = KeystoreDirectory::read(to, None)?;
@@ -227,7 +229,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
     for keystore in to_move {
         let target = free.next().expect("a directory has fewer files than there are numbers");
-        // Move the password file first. After a crash in between, `keystore-N.json` is still missing, so the retry picks the same N.
+        // Move the password file first. If the node crashes between the two moves, `keystore-N.json` does not exist yet. The retry then
+        // picks the same N.
         move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
         move_or_copy(&keystore, &target)?;
     }
@@ -242,8 +245,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     crate::directory::sync_directory(to)
 }
 
-/// Archives the password files in `from` that have no keystore, before the switch deletes `from`. If the operator moved a keystore by hand,
-/// this file is the only copy of its password.
+/// Archives each password file in `from` that has no keystore. The switch is about to delete `from`. If the operator moved a keystore by
+/// hand, the file left behind is the only copy of its password.
 fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();

@@ -26,8 +26,8 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// The node may sign only above the highest signatures that the ledger might have lost (first field). It must also wait until the
-    /// ledger's stored floor (second field) covers those signatures.
+    /// The ledger might have lost signatures up to the epoch and slot in the first field. The node may sign only for later epochs and
+    /// slots. It must also wait until the ledger's stored floor (second field) covers the lost signatures.
     Above(FormerSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -39,9 +39,10 @@ impl Clearance {
         match self {
             Clearance::Nothing => false,
             Clearance::Above(lost_bound, stored_floor) => {
-                // The ledger may have lost signatures. `lost_bound` is the highest epoch and slot that they can have.
+                // The ledger may have lost signatures. No lost signature has a higher epoch or slot than `lost_bound`.
                 let is_above_lost_signatures = lost_bound.allow(message);
-                // `lost_bound` would be forgotten at a restart. So the node signs only once the ledger's stored floor is at least as high.
+                // A restart would lose `lost_bound`. So the node does not sign until the ledger has stored a floor that is at least as
+                // high.
                 let has_ledger_stored_bound = floor_covers_bound(stored_floor, lost_bound, message);
                 is_above_lost_signatures && has_ledger_stored_bound
             }
@@ -49,7 +50,8 @@ impl Clearance {
         }
     }
 
-    /// Whether the attestation is withheld only because its source epoch is too low, so that it could surround a lost attestation.
+    /// Whether the attestation is withheld only because its source epoch is too low. With such a source, it could surround an attestation
+    /// that the ledger has lost.
     pub(crate) fn awaits_later_source(self, message: Signable) -> bool {
         let Clearance::Above(lost_bound, stored_floor) = self else { return false };
         let Signable::Attestation { source, target } = message else { return false };

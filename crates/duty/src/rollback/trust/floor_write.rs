@@ -11,7 +11,7 @@ pub(super) enum FloorWrite {
     Due(Time),
     /// The ledger is writing.
     UnderWay,
-    /// The ledger is writing, and a second write is due afterwards, because the required floors have risen meanwhile.
+    /// The ledger is writing. The required floors have risen since that write began, so a second write must follow.
     UnderWayAndDue,
 }
 

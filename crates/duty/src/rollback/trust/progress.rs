@@ -1,4 +1,4 @@
-//! Tells the operator how far the rollback check has come, and from when the node will sign.
+//! Tells the operator the progress of the rollback check, and when the node will start signing.
 
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
@@ -8,14 +8,15 @@ use crate::clocks::Clocks;
 use crate::window::Window;
 
 impl Trust {
-    /// Returns the progress of the rollback check for the operator, or `None` once the ledger is trusted.
+    /// Returns the progress of the rollback check, to be shown to the operator. Returns `None` once the ledger is trusted.
     pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
         if self.is_trusted() {
             return None;
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // With f = 0, `assumed_process_end` is one epoch after our start. Signing starts one epoch after that.
+        // With f = 0, assume that the previous process ends one epoch after our start (`assumed_end`). Signing starts one epoch after that
+        // end.
         let tolerates_no_fault = self.size.faults == 0;
         let (previous_end, signing_from) = if tolerates_no_fault {
             let assumed_end = after(self.began, epoch_ns);
@@ -28,7 +29,8 @@ impl Trust {
         // `lost_bound` is the highest slot and target that the ledger may have lost. Until it is known, assume the worst.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(previous_end, window));
 
-        // All attestations resume at the first epoch boundary that is at least two epochs after the previous process ended.
+        // Wait two epochs from the end of the previous process, then round up to an epoch boundary. All attestations resume at that
+        // boundary.
         let all_from = first_epoch_starting_at_or_after(after(previous_end, 2 * epoch_ns), window);
         Some(StartCheck {
             answered: self.count_useful_replies(window),
@@ -40,7 +42,8 @@ impl Trust {
         })
     }
 
-    /// Counts the peers that had been recording our signatures without a gap for at least one epoch when the rollback check began.
+    /// Counts the peers that have recorded our signatures for long enough. A peer needs at least one epoch of uninterrupted recording
+    /// before the start of the rollback check.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

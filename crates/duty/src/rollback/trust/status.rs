@@ -14,21 +14,22 @@ pub enum TrustReason {
     Operator,
     /// These peers reported what they have seen of this node.
     Peers(Vec<PeerIndex>),
-    /// Too few peers have replied, so the node has waited for two epochs. Any signature that the ledger may have lost is now too old to
-    /// concern a current duty.
+    /// Too few peers have replied, so the node has waited for two epochs. If the ledger has lost any signatures, they are now too old to
+    /// affect a current duty.
     Waited,
 }
 
 /// What a node waits for while it does not trust its ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have reported this node's signatures. A peer counts only if its link began at least one epoch before the check.
+    /// How many peers have reported this node's signatures. A peer counts only if its link to this node began at least one epoch before the
+    /// rollback check.
     pub answered: usize,
     /// How many peers must have answered for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
-    /// The first slot for which the node signs a block. This is the worst case, in which no more replies arrive from peers.
+    /// The first slot for which the node signs a block. This assumes the worst case: no more replies arrive from peers.
     pub blocks_from: Slot,
     /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
     pub votes_from: Epoch,

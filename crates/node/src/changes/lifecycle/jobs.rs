@@ -17,7 +17,8 @@ use crate::keeper::request::Request;
 /// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
 const SEAL_PAUSE: Duration = Duration::from_secs(300);
 
-/// The pause before a disk-writing job is repeated. It gives the node time to reread its directory and see that the job is done.
+/// How long to wait before repeating a job that writes to disk. In this time the node can reread its directory and see that the job is
+/// done.
 const WRITE_PAUSE: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -59,7 +60,7 @@ impl Jobs {
         }
     }
 
-    /// Forgets the attempts of actions that are not due any more.
+    /// Forgets the earlier attempts at every action that is not listed in `due`.
     pub(super) fn keep_only(&mut self, due: &[Action]) {
         self.attempts.retain(|attempt| due.contains(&attempt.action));
     }
@@ -69,7 +70,7 @@ impl Jobs {
         self.attempts.iter().filter_map(|attempt| Some((&attempt.action, attempt.error.as_deref()?)))
     }
 
-    /// Starts a job for the action, unless the action was attempted recently or a job of its kind is running.
+    /// Starts a job for the action. Does nothing if the action was attempted recently, or if a job of the same kind is running.
     pub(super) fn start(&mut self, action: Action) {
         let is_paused =
             self.attempts.iter().any(|attempt| attempt.action == action && Instant::now() < attempt.retry_at);
@@ -82,7 +83,7 @@ impl Jobs {
         self.tasks.spawn(async move { (action.clone(), run_job(recovery, action).await) });
     }
 
-    /// Waits for a job to end, and records its result and the earliest time of a retry. Waits forever if no job runs.
+    /// Waits for a job to end. Then records the job's result and the earliest time for a retry. Waits forever if no job runs.
     pub(super) async fn finish_one(&mut self) {
         let Some(Ok((action, result))) = self.tasks.join_next().await else {
             return std::future::pending().await;
@@ -119,8 +120,8 @@ async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), 
     }
 }
 
-/// Runs a very slow job on its own thread. In the runtime's blocking pool, the job would delay the node's shutdown, because the runtime
-/// waits for that pool.
+/// Runs a very slow job on its own thread. At shutdown, the runtime waits for its blocking pool. So running the job in that pool would
+/// delay the node's shutdown.
 async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     let (sender, result) = oneshot::channel();
     std::thread::Builder::new()

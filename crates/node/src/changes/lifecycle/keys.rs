@@ -1,4 +1,4 @@
-//! Carries out the actions of the node lifecycle that touch key shares, a secret or the slashing ledger.
+//! Carries out the lifecycle actions that need access to key shares, a secret or the slashing ledger.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +13,15 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Makes the ledger refuse everything after the epoch `last`. The node keeps running, because its shares can still sign exits.
+/// Makes the ledger refuse all blocks and attestations after the epoch `last`. The key shares can still sign exits, so the node keeps
+/// running.
 ///
-/// Warns if the ledger had no last epoch yet and `last` comes from the peers' proof.
+/// Logs a warning if the peers have proven `last`, unless the ledger already had a last epoch.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
-    // Warn only if the peers have proven this last epoch. Otherwise it comes from a recovered lock, so the node already has its new shares.
+    // `last` comes either from the peers' proof or from a recovered lock. Warn only in the first case. With a recovered lock, the node
+    // already has its new key shares.
     let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(
@@ -46,7 +48,7 @@ pub(super) async fn leave(context: &Context) {
     context.shutdown.cancel();
 }
 
-/// Signs the `wanted` pending exits again with the key shares of the `next` lock.
+/// Re-signs the pending exits in `wanted`, using the key shares of the lock `next`.
 pub(super) async fn carry_exits(
     context: &Context,
     next: &cluster::Lock,
@@ -57,7 +59,7 @@ pub(super) async fn carry_exits(
     let consent = block_in_place(|| {
         let mut pending = ExitStore::partial(&context.config.data).by_validator();
         pending.retain(|(key, exit)| wanted.contains(&(*key, exit.message)));
-        // Keep only the exits that have a valid signature of the old share. That signature proves that the operator wanted the exit.
+        // Keep only the exits that were validly signed with the old key share. That signature proves that the operator wanted the exit.
         Consent::signed_before(&pending, &context.lock, share_index, &context.spec)
     });
     let exits = consent.messages();

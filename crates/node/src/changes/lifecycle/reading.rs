@@ -1,4 +1,4 @@
-//! Reads from the data directory everything that a step of the node lifecycle needs.
+//! Reads the data directory for a step of the node's lifecycle.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<&'static str>,
-    /// The progress of fetching newer key shares from a parcel, for the status.
+    /// A status text that says how far the node has come in fetching newer key shares from a parcel.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
     pub(super) former_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// Whether asking the ledger for the last epoch of the key shares has failed.
+    /// Whether the ledger failed to answer the query for the key shares' last epoch.
     has_ledger_query_failed: bool,
 }
 
@@ -44,8 +44,8 @@ impl Snapshot {
         snapshot
     }
 
-    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` snapshot. That field is the last epoch in which the
-    /// ledger lets the key shares sign.
+    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` snapshot. That field is the ledger's last signing epoch
+    /// for the key shares.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
@@ -108,14 +108,14 @@ impl Snapshot {
     }
 }
 
-/// Whether the node must restart to leave or re-enter its sandbox, which hides the key shares.
+/// Whether the node must restart to leave or re-enter its sandbox. Inside the sandbox, the node cannot read its key shares.
 fn needs_restart(protocol: &RecoveryProtocol) -> bool {
     let data = &protocol.context.config.data;
     let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();
     match &protocol.context.unconfined_reason {
-        // Sandboxed: restart if a ceremony or recovery needs the key shares.
+        // The node is in the sandbox. Restart if a ceremony or a recovery needs the key shares.
         None => needs_key_shares(),
-        // Unsandboxed only for a ceremony or a recovery: restart once that is over.
+        // Not sandboxed: restart if the reason was a ceremony or a recovery that has now ended.
         Some(reason) => reason.is_temporary() && !needs_key_shares(),
     }
 }

@@ -46,7 +46,8 @@ impl Surroundings<'_> {
         Some(SharesNotice { cause, remedy, urgency })
     }
 
-    /// Returns what happens next or what the operator has to do, and how urgent that is. The text follows that of [`Self::cause`].
+    /// Returns what happens next or what the operator has to do, and how urgent that is. The operator reads this text after the text from
+    /// [`Self::cause`].
     fn advice(&self, state: &SharesState) -> (Urgency, String) {
         if matches!(state, SharesState::HandingOver(_))
             && let Some(failure) = self.next_lock_failure
@@ -102,11 +103,11 @@ impl Surroundings<'_> {
         format!("the key shares of this node expire after epoch {last}, at {}", utc_time(time))
     }
 
-    /// Returns the advice that ends a notice about the key shares. The notice begins with the text of [`Self::cause`], which the advice may
-    /// refer to.
+    /// Returns the advice for the end of a notice about the key shares. The text of [`Self::cause`] comes first in the notice, so the
+    /// advice may refer to that text.
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
-        // The `GIVE_UP` advice keeps the old shares, which is safe only if the cluster still uses them.
+        // The `GIVE_UP` command keeps the old key shares. That is safe only if the cluster still uses those shares.
         let if_abandoned_before = format!(
             "There is one exception. If you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}."
         );

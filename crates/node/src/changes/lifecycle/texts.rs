@@ -1,4 +1,4 @@
-//! Shows the findings of the node lifecycle to the operator: always in the status, and in the log when they are new.
+//! Shows the findings of the node lifecycle to the operator. The status always shows them. The log shows a finding only when it is new.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::changes::context::Context;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::changes::switch::unix_time;
 
-/// The pause before a warning about the key shares is logged again. Without the repetition, the warnings about missed duties would bury it.
+/// The pause before a warning about the key shares is logged again. A single warning would get lost among the warnings about missed duties.
 const REMINDER: Duration = Duration::from_secs(60);
 
 const NO_RECOVERY_KEY: &str =
@@ -29,9 +29,10 @@ const NO_RECOVERY_KEY: &str =
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
-/// The message after the former key shares were deleted.
+/// Tells the operator that the former key shares were deleted.
 ///
-/// It asks for a new backup first, because an old backup's recovery key might be the only way to restore the present shares.
+/// The recovery key in an old backup might be the only way to restore the present shares. So the message asks for a new backup before the
+/// old ones are destroyed.
 const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
@@ -76,7 +77,7 @@ impl Texts {
 
     /// Updates the status with a step's findings, and logs those that are new.
     pub(super) fn show(&mut self, findings: Findings, snapshot: &Snapshot, jobs: &Jobs) {
-        // Remember the last step's messages, so that only new ones are logged.
+        // Remember the messages of the last step, so that the next step logs only new messages.
         self.previous_messages = std::mem::take(&mut self.current_messages);
         self.show_locks(&findings);
         self.show_restored_shares(&findings);
@@ -110,7 +111,7 @@ impl Texts {
         is_first_in_step && !self.previous_messages.contains(text)
     }
 
-    /// Lists in the status each peer whose lock differs from ours, and warns when a peer is first listed.
+    /// Updates the status to list each peer whose cluster lock differs from ours. Logs a warning when a peer is added to that list.
     fn show_locks(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
         // The setter returns the previous set.
@@ -125,7 +126,7 @@ impl Texts {
         }
     }
 
-    /// After a restore, shows whether the key shares are confirmed, and which operators to ask if they are not.
+    /// Shows whether the key shares from a restored backup are confirmed. If they are not, also shows which operators to ask.
     fn show_restored_shares(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
         let Some(verdict) = &findings.restored else { return };
@@ -162,8 +163,8 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // During a switch, peers briefly announce other shares, which stops signing. Show a notice only once our shares are known to be
-        // replaced.
+        // During a switch, peers briefly announce key shares that differ from ours, and this node stops signing. Show a notice only once we
+        // know that our shares were replaced.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -192,7 +193,8 @@ impl Texts {
         }
     }
 
-    /// Logs and publishes what the node waits for, why it cannot switch, and whether pending exits get lost.
+    /// Logs what the node is waiting for or why it cannot switch locks, and publishes that as its status. Also warns if pending exits will
+    /// be lost.
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
         let wait_text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
@@ -296,7 +298,7 @@ impl Texts {
 /// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever that
 /// event or its time changes.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
-    // Two `Turn`s in a row mean that the restart to load new validators was postponed.
+    // A `Turn` is a scheduled restart that loads new validators. Two `Turn`s in a row mean that the restart was postponed.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
         let time = utc_time(unix_time(&context.spec, postponed_to));
         tracing::info!(
@@ -310,7 +312,7 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
 
 /// Describes the event that the node waits for: a switch to a new cluster lock, a restart, or its departure from the cluster.
 ///
-/// A node that departs moves its keystores to an archive directory, and stops.
+/// When a node leaves the cluster, it archives its keystores and stops.
 fn waiting_text(context: &Context, waiting: Waiting) -> String {
     let time = |slot| utc_time(unix_time(&context.spec, slot));
     let after = |last: Epoch| Epoch(last.0.saturating_add(1));
@@ -373,8 +375,8 @@ fn keystore_hint(context: &Context) -> String {
 
 /// Explains why the node still keeps its former key shares.
 ///
-/// The shares are deleted only after every operator's node has done three things: it runs the present lock, it reports a backup, and it
-/// attests.
+/// The shares are deleted only once every operator's node meets three conditions: it uses the present cluster lock, it reports a backup,
+/// and it attests.
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
@@ -401,14 +403,15 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     }
 }
 
-/// Returns advice for the operator of a restored node, who has to find out whether the key shares were replaced since the backup.
+/// Returns advice for the operator of a restored node. The operator has to find out whether the key shares were replaced since the backup.
 ///
 /// `peers` are the operators that have not confirmed the restored shares. The advice names each of them, with the reason.
 fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
     let with_cause = |(name, lock)| match lock {
         PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
         PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // A peer with the same lock withholds its confirmation only if its key shares have an expiry epoch.
+        // This peer runs our lock, but has not confirmed the restored shares. That happens only if the peer's key shares have an expiry
+        // epoch.
         PeerLock::Same => format!("{name}, {WHOSE_SHARES_EXPIRE},"),
         PeerLock::Unknown => format!("{name}, whose node is not connected,"),
     };

@@ -1,4 +1,5 @@
-//! Updates a node after a restore from an old backup: fetches the cluster's present lock, and recovers the node's key shares from a parcel.
+//! Brings a node up to date after a restore from an old backup. The node fetches the current cluster lock, and recovers its key shares from
+//! a parcel (an encrypted copy).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ pub(crate) struct CatchUp {
     context: Arc<Context>,
     generation: Generation,
     has_caught_up: bool,
-    /// The reason why each source has failed to provide newer key shares. A source is a peer, or a local file with an encrypted backup.
+    /// For each source, why it could not provide newer key shares. A source is a peer, or a local file with an encrypted backup.
     failures: Mutex<BTreeMap<String, String>>,
 }
 
@@ -45,13 +46,13 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. True if the node has a recovery secret and no
-    /// lock change is under way (the next lock's directory does not exist).
+    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. The node needs a recovery secret for that. Also,
+    /// no lock change may be under way: the next lock's directory must not exist.
     pub(super) fn wants_parcel(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
-    /// Whether operators' reports prove that the cluster has replaced this node's lock.
+    /// Whether the operators have proved with their reports that the cluster has replaced this node's lock.
     fn is_lock_replaced(&self) -> bool {
         self.context.ends.watch().borrow().end().is_some()
     }
@@ -78,7 +79,8 @@ impl CatchUp {
         })
     }
 
-    /// Adopts the parcel that the operator has supplied with `restore --parcel`, if it is newer than the node's lock.
+    /// Adopts the parcel that the operator has supplied with `restore --parcel`. Does nothing unless the parcel is newer than the node's
+    /// cluster lock.
     pub(super) fn adopt_supplied_parcel(&self) {
         let Ok(parcel) = store::parcels::read(&self.path(names::BROUGHT_PARCEL)) else { return };
         if !self.is_newer(&parcel.label()) {
@@ -93,8 +95,8 @@ impl CatchUp {
 
     /// Fetches and adopts the newest parcel that a peer offers.
     ///
-    /// The cluster may have changed again since that parcel was made. The node then fetches a further parcel after it has switched to this
-    /// parcel's lock.
+    /// The cluster may have changed again since that parcel was made. In that case, the node first switches to that parcel's lock, and then
+    /// fetches another parcel.
     pub(super) async fn adopt_offered_parcel(&self, asked: Asked<'_>, offered: &[Label]) {
         if !self.wants_parcel() {
             return;
@@ -110,8 +112,8 @@ impl CatchUp {
         }
     }
 
-    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. Error messages refer to
-    /// the peer as "it".
+    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. In the error messages,
+    /// "it" means the peer.
     async fn fetch(&self, peer: Asked<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
@@ -152,7 +154,7 @@ impl CatchUp {
         })?;
         let files = NodeFiles {
             lock: next,
-            // Only used for deposit files, which a recovery does not write.
+            // This field matters only for deposit files, and a recovery writes none.
             new_validators: 0,
             network: &setup::ceremony::network_of_chain(
                 present.definition.fork_version,
@@ -161,7 +163,7 @@ impl CatchUp {
             key,
             shares: &content.shares,
             history: Some(&history),
-            // The keystores share one key derivation, so the node decrypts them quickly at its start.
+            // All keystores are encrypted with the same derived key, so the node can decrypt them quickly when it starts.
             protection: Protection::Pbkdf2Together,
             passphrase: self.prepare_directory_and_choose_passphrase()?,
         };
@@ -204,8 +206,8 @@ impl CatchUp {
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    /// Remembers why fetching newer key shares from `source` has failed. `source` names a peer or a file. Logs the reason if it has
-    /// changed.
+    /// Remembers why this node could not fetch newer key shares from `source`, a peer or a file. Logs the reason if it differs from the
+    /// previous one.
     fn note_failure(&self, source: String, error: &Failure) {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());
@@ -217,14 +219,14 @@ impl CatchUp {
     /// Returns the status text for a node that was restored from an old backup. The text says that the node still needs newer key shares,
     /// or that it has caught up.
     ///
-    /// The shares come in a parcel, which is an encrypted backup that the peers hold. While the parcel is missing, the text says how to
-    /// get it by hand.
+    /// The newer shares come in a *parcel*, an encrypted copy that the peers hold. While the parcel is missing, the text explains how to
+    /// fetch it by hand.
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
         let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
         if self.wants_parcel() && seems_outdated {
-            // Advise fetching two files from another operator: their cluster lock, and our parcel from their `parcels` directory.
+            // Tell the user to ask another operator for two files: that operator's cluster lock, and this node's parcel.
             return Some(format!(
                 "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
                  file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",

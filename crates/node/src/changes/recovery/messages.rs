@@ -20,11 +20,12 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 pub(super) enum Request {
     /// Asks for [`News`] about these locks.
     News(Vec<Root>),
-    /// Delivers proofs that locks were replaced. The receiver has asked for these proofs in [`News::unsettled`]. The response is empty.
+    /// Carries evidence that cluster locks were replaced. The receiver has asked about these locks in [`News::unsettled`]. The response is
+    /// empty.
     Ends(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<Parcel>),
-    /// Asks for a parcel that the responding node stores: the encrypted backup of the asking node's key shares under this lock.
+    /// Asks the peer for the sender's parcel for this lock. A parcel is an encrypted backup of key shares.
     Parcel(Root),
     /// Asks for up to [`PART_BYTES`] of a lock file. A node answers only if it holds the asking node's parcel for that lock.
     Lock { hash: Root, offset: u64 },
@@ -36,8 +37,8 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The sender's locks that it does not know to be replaced. If the receiver has a proof that one was, it sends that proof. Empty in
-    /// release 0.4.0.
+    /// The sender's locks that have not been replaced, as far as the sender knows. If the receiver can prove that one of these locks was
+    /// replaced, it sends the proof. The list is empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

@@ -26,7 +26,8 @@ use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{parcel, request};
 
-/// The shortest time between two writes of a peer's parcel, so that a peer cannot slow down the disk that the ledger needs.
+/// The minimum time between two writes of a peer's parcel. Without this limit, a peer could slow down the disk, which the ledger also
+/// needs.
 const WRITE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Parcels {
@@ -36,12 +37,11 @@ pub(crate) struct Parcels {
     /// Notifies its subscribers whenever this node has sealed a parcel.
     pub(super) sealed: watch::Sender<()>,
     store: Mutex<ParcelStore>,
-    /// When the parcel of each node and lock was last written.
+    /// When each parcel was last written. The map's key is the parcel's node and lock hash.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
-    /// For each peer, the parcels of this node that the peer claims to store.
+    /// Which of this node's parcels each peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// Whether a peer stores this node's parcel. After a restore, this is the only sign that the parcel exists, because the local copy is
-    /// lost.
+    /// Whether a peer stores this node's parcel. A restored node has lost its own copy, so only this flag shows that the parcel exists.
     peer_has_our_parcel: AtomicBool,
 }
 
@@ -72,7 +72,8 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Tells `node` which of its parcels we store, and for which locks we accept parcels. A parcel is an encrypted backup of key shares.
+    /// Builds a message for `node`. The message lists that node's parcels in our store, and the locks for which we accept parcels. A parcel
+    /// is an encrypted backup of key shares.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -132,10 +133,10 @@ impl Parcels {
         Some(part)
     }
 
-    /// Asks whether the peer stores a *parcel* (encrypted key share backup) of ours, and downloads it to check the signature. Does nothing
-    /// if we already know of a parcel.
+    /// Finds out whether the peer stores one of our *parcels*. A parcel is an encrypted backup of key shares. Downloads the parcel to check
+    /// its signature. Does nothing if we already know of a parcel.
     ///
-    /// A discarded backup can still decrypt old parcels. So a restored node must find and replace them.
+    /// Anyone who gets hold of a discarded backup can still decrypt old parcels. So a restored node must find and replace its old parcels.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -224,7 +225,7 @@ impl Parcels {
         summary.position(&self.me)
     }
 
-    /// Asks the keeper, which alone holds the current key shares, to encrypt them into a parcel.
+    /// Asks the keeper to encrypt the current key shares into a parcel. Only the keeper holds these shares.
     fn ask_keeper_to_seal(
         &self,
         recipients: &[String],
@@ -240,7 +241,7 @@ impl Parcels {
     /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted ("sealed")
     /// copy of the key shares. `labels` lists the parcels on this node's disk.
     ///
-    /// An older backup lacks the latest key shares, so a node that is restored from it has to fetch the parcel from a peer.
+    /// An older backup lacks the latest key shares. After a restore from such a backup, the node has to fetch its parcel from a peer.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();
@@ -267,8 +268,8 @@ impl Parcels {
     }
 }
 
-/// Returns a sentence that names the peers that have not confirmed the parcel. Such a peer may be offline, or run Phalanx 0.2.0 or older,
-/// which sends no confirmation.
+/// Returns a sentence for the operator: these peers have not confirmed the parcel. Such a peer may be offline. It may also run Phalanx
+/// 0.2.0 or older, which sends no confirmation.
 fn not_confirmed_by(peers: &[String]) -> String {
     format!(
         " It is not known to be at {}: a peer needs a connection, and a release after 0.2.0.",

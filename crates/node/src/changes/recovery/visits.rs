@@ -18,8 +18,8 @@ use super::messages::{Asked, LIMITS, SUBPROTOCOL};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The longest pause between attempts to reach a disconnected peer, which is usually merely offline. After a restore, this node retries
-/// sooner, because it might need a parcel from the peer.
+/// The longest pause between attempts to reach a disconnected peer. Such a peer is usually just offline. A restored node might need a
+/// parcel from the peer, and so retries sooner.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
 /// The shorter limit that a restored node uses in place of [`LONGEST_VISIT_PAUSE`].
@@ -61,8 +61,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Keeps dialling each removed node until it has the proof that its shares were replaced. The node might be unable to dial us, or be
-    /// offline for long. Never returns.
+    /// Tells each removed node that its key shares were replaced. A removed node might be unable to dial us, or be offline for a long time.
+    /// So we keep dialling until it has received the proof. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
@@ -94,12 +94,12 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that lacked no proof,
-    /// and so need no further visit.
+    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that needed no proof
+    /// from us. They need no further visit.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary host needs an index for each node. That host knows no other
-        // peers, so any index but our own is free.
+        // peers, so the removed nodes can use any index except ours.
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
         let mut to_visit = Vec::new();
         for (index, public_key) in free_indices.zip(nodes) {
@@ -111,7 +111,8 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // If we hold a proof that the node asked for, `exchange_proofs` has just sent it. Visit again to check that it arrived.
+            // `exchange_proofs` has just sent the requested proofs that we hold. If there were any, visit the node again to check that they
+            // arrived.
             let wanted_by_node = &response.unsettled;
             let needs_another_visit = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
             if needs_another_visit { None } else { Some(node.public_key) }
@@ -121,8 +122,8 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary host that dials the `visited` nodes under this node's visitor identity. The host serves to exchange proofs that
-    /// locks were replaced. Logs a warning and returns `None` if the host cannot start.
+    /// Starts a temporary network host for exchanging proofs that cluster locks were replaced. The host dials the `visited` nodes, and
+    /// identifies itself with this node's visitor key. Logs a warning and returns `None` if the host cannot start.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();
@@ -132,7 +133,7 @@ impl RecoveryProtocol {
             key,
             peers: [me].into_iter().chain(visited).collect(),
             relays: net::peers::relays(&context.config.p2p_relays),
-            // The default would share the node's existing connections. Without a `carrier`, this host makes its own connections.
+            // By default, this host would share the node's existing connections. `carrier: None` makes it open its own.
             subprotocol: Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier: None }),
             ..context.subprotocol_host(SUBPROTOCOL)
         };

@@ -1,5 +1,5 @@
-//! How an operator approves a suggested change. The command checks and shows the change, asks for confirmation, and then signs and stores
-//! the approval.
+//! How an operator approves a suggested change. The command verifies the change, shows it, and asks for confirmation. Then the command
+//! signs and stores the approval.
 
 pub(super) mod summary;
 mod texts;
@@ -29,11 +29,11 @@ use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
 use crate::terminal;
 
-/// The number of hex digits that identify a suggestion safely. An attacker cannot compute a second suggestion whose hash has the same
-/// prefix of this length.
+/// How many hex digits of a suggestion's hash are needed to identify it safely. An attacker cannot compute a second suggestion that matches
+/// in this many leading digits.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
-/// A change that this node has checked and is able to carry out, with the text to show to the operator.
+/// A change that this node has checked and can carry out. Includes the text to show to the operator.
 #[derive(Default)]
 pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
@@ -53,7 +53,7 @@ pub(super) struct CheckedChange {
     spec: Option<Spec>,
 }
 
-/// A suggested change of the cluster that has passed this node's checks, and awaits the operator's confirmation.
+/// A suggested cluster change that waits for the operator's confirmation. It has already passed this node's checks.
 pub(in crate::command) struct CheckedSuggestion<'a> {
     pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
@@ -63,8 +63,8 @@ pub(in crate::command) struct CheckedSuggestion<'a> {
 }
 
 impl CheckedSuggestion<'_> {
-    /// Returns the verification number, or `None` if nobody joins. The operators and the newcomer check that they all see the same number,
-    /// which shows that nobody else has used the invitation.
+    /// Returns the verification number, or `None` if no new operator joins. The operators and the newcomer compare this number. If they all
+    /// see the same number, nobody else has used the invitation.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.pending_changes.lock, &self.entry)
     }
@@ -139,7 +139,7 @@ impl CheckedChange {
         }
     }
 
-    /// Prepares the approval of a reviewed change of fees, and opens the signer for its registrations.
+    /// Prepares to approve a fee change after its review. Opens the signer that will sign the new registrations.
     pub(super) fn of_fees(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -228,7 +228,8 @@ impl CheckedChange {
         } else {
             checked.describe_new_shares(pending_changes, content)?;
         }
-        // An approval makes the node leave its sandbox, so the operator should make sure that the suggestion is genuine.
+        // After the approval, the node runs without its sandbox until the change is over. So ask the operator to check that the suggestion
+        // is genuine.
         checked.notes.push(
             "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
                 .to_owned(),
@@ -281,7 +282,8 @@ impl CheckedChange {
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         self.warnings.extend(exit_file_warnings(pending_changes, content));
-        // A lower threshold drops the partial exits. Otherwise an exit could complete with fewer signatures than its signers expected.
+        // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
+        // its signers expected.
         let keeps_partial_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !keeps_partial_exits {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
@@ -359,7 +361,7 @@ impl CheckedChange {
         if let Err(error) = confirmation {
             let is_already_on_disk = new_suggestion.is_none();
             if is_already_on_disk && error.is::<terminal::Declined>() {
-                // The operator has said no, but a stored suggestion stays open. Explain how to close it.
+                // The operator has answered no at the prompt. That does not close a stored suggestion, so explain how to close it.
                 let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
                 bail!(
                     "you have not approved it, and it stays open. To end that: phalanx {verb} {}",
@@ -380,7 +382,8 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs the confirmed change. Stores any `new_suggestion`, and this operator's approval if the change needs one.
+    /// Signs the confirmed change and stores `new_suggestion`, if there is one. Also stores this operator's approval, if the change needs
+    /// it.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
@@ -392,7 +395,8 @@ impl CheckedChange {
         // Lock the directory of suggestions, so that the node decides nothing meanwhile.
         let directory_lock = pending_changes.claim()?;
         let now = unix_now();
-        // Add the suggestion and the approval to the list in memory (the *board*), which validates them. Write them only afterwards.
+        // First add the suggestion and the approval to the *board*, an in-memory list that validates them. Write them to disk only
+        // afterwards.
         let board = &mut pending_changes.stored.board;
         if let Some(suggestion) = &new_suggestion {
             board.take(suggestion.clone(), now).context("cannot suggest this")?;
@@ -431,7 +435,8 @@ impl CheckedChange {
         }
     }
 
-    /// Signs the change's exits or registrations with this node's key shares. For exit files, the result is encrypted.
+    /// Signs the exits or registrations of this change with the node's key shares. If the change produces exit files, the signatures are
+    /// encrypted to the author of the suggestion.
     fn sign(
         &self,
         pending_changes: &PendingChanges<'_>,
@@ -460,7 +465,8 @@ impl CheckedChange {
     }
 }
 
-/// Prints the text that the operator decides on. If a question follows and the output is redirected, also prints the text to the terminal.
+/// Prints the text that the operator needs for a decision. If `will_ask` is set and stdout is redirected, also shows the text on the
+/// terminal.
 pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyhow::Result<()> {
     if will_ask && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
         eprintln!("{text}");
@@ -468,7 +474,7 @@ pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyh
     terminal::say(text)
 }
 
-/// Warns if `digits`, the start of a suggested change's hash, is too short to identify the change safely.
+/// Warns if `digits` is too short to identify a suggested change safely. `digits` is the start of the change's hash.
 ///
 /// With `--yes` nobody reads the description, so the digits alone determine what is approved. An intruder could forge a suggestion whose
 /// hash begins with the same few digits. The operator should get a longer ID from the author of the real suggestion.
@@ -497,7 +503,7 @@ fn ask_for_confirmation(
                 "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
             )
         }
-        // The operator gave `--number`, but this suggestion has none. So they probably mean another suggestion.
+        // The operator passed `--number`, but this suggestion has no number. The operator probably means another suggestion.
         (None, Some(_)) => {
             bail!("--number: this suggestion has no newcomer and no number, so you may mean another one")
         }
@@ -545,8 +551,9 @@ fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // Refuse a ceremony until the other operators confirm that the restored shares are current. Removing an operator who has not confirmed
-    // would end the wait early, and the node might sign with expired shares.
+    // A restored node waits until the other operators confirm that its key shares are current. Refuse a ceremony during that wait. A
+    // ceremony could remove an operator who has not confirmed yet. The wait would then end early, and the node might sign with expired
+    // shares.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"

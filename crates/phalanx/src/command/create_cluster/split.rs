@@ -1,5 +1,5 @@
-//! Checks the keystores and the signing history before existing keys are split. The operator deletes the original keys afterwards, so this
-//! module warns first about every key that is left out or doubtful.
+//! Checks the keystores and the signing history before existing keys are split. After the split, the operator deletes the original keys. So
+//! this module warns about every key that is doubtful or will not be split.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -19,7 +19,7 @@ pub(super) const AFTERWARDS: &str = "A split does not change a validator's withd
     that stand after \"from\" above and their copies, except for a backup that nothing can run from. Keep those that were left out.\nStart \
     this cluster only after two epochs of silence. If you start over, delete its directory first: two clusters with one key are slashed.";
 
-/// The size limit of a file that is examined as a possible keystore. A real keystore has about a thousand bytes.
+/// Only files up to this size are examined as possible keystores. A real keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: usize = 64 << 10;
 
 /// The maximum depth of the search below the keystore directory.
@@ -30,7 +30,7 @@ const MAX_ENTRIES: usize = 100_000;
 /// Warn if the history is older than this (one day). The validator client might have kept signing after the export.
 const FRESH_EPOCHS: u64 = 225;
 
-/// Returns the warning for a keystore that was not split because of its file name or location.
+/// Returns the warning that a keystore was skipped because of its file name or location.
 fn not_split_warning(keystore: &Path) -> String {
     format!(
         "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
@@ -38,17 +38,17 @@ fn not_split_warning(keystore: &Path) -> String {
     )
 }
 
-/// Returns the warning for a keystore that is skipped because another keystore holds the same key.
+/// Returns the warning that a keystore is skipped as a duplicate: another keystore holds the same key.
 fn duplicate_key_warning(keystore: &Path) -> String {
     format!("{} is left out: it names a key that is split from another file", keystore.display())
 }
 
-/// Returns the warning for a directory that was not searched completely, and so may hold keystores that will not be split.
+/// Returns the warning that a directory was not searched completely. Keystores in it may have been missed, and those will not be split.
 fn incomplete_search_warning(directory: &Path) -> String {
     format!("the search for keystores that are left out ends at {}: look there yourself", directory.display())
 }
 
-/// Checks the directory of the keystores to split, and fails if they are key shares of a cluster.
+/// Checks the directory that holds the keystores to be split. Fails if the keystores are already key shares of a cluster.
 ///
 /// Returns warnings about keystores that are left out. With `is_never_signed`, also warns about files that look like slashing protection.
 pub(super) fn examine_directory(
@@ -89,8 +89,8 @@ pub(super) fn examine_directory(
     Ok(warnings)
 }
 
-/// Returns a warning for each key that the history has but the new cluster lacks. Also warns if a key's history ends in the future or long
-/// ago.
+/// Returns a warning for each key that is in the signing history but not in the new cluster. Also warns if a key's latest record is very
+/// old or lies in the future.
 pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Vec<String> {
     let cluster_keys: BTreeSet<_> =
         cluster.lock.validators.iter().map(|validator| validator.group_key.0).collect();
@@ -125,16 +125,16 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
     warnings
 }
 
-/// Fails if the cluster lock at `path` lists any of `keys` as a key share. A missing lock is no error.
+/// Fails if any of `keys` is a key share in the cluster lock at `path`. Succeeds if there is no such lock.
 fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow::Result<()> {
     if !path.exists() {
         return Ok(());
     }
-    // Fail on an unreadable lock: we could not rule out that the keystores are its key shares.
+    // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so fail if it is unreadable.
     let lock = cluster_files::load_lock(path)
         .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
-        // In a single-operator cluster, the share is the whole key, so splitting it is allowed.
+        // Skip a share that equals the whole key, as in a single-operator cluster. Such a key may be split.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);
         if let Some(keystore) = shares.find_map(|share| keys.get(&share.0)) {
             bail!(
@@ -155,7 +155,8 @@ fn is_keystore(path: &Path) -> bool {
     Keystore::from_json(&json).is_ok() || has_crypto_field(&json)
 }
 
-/// Whether the file could hold a key that is not in `keys`. True for a damaged keystore, or one without a public key.
+/// Whether the file could hold a key that is not in `keys`. This is always true if the keystore is damaged or does not state its public
+/// key.
 fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
     let json = read_or_empty(path);
     match Keystore::from_json(&json) {
@@ -178,7 +179,7 @@ fn read_or_empty(path: &Path) -> Vec<u8> {
     cluster_files::read("keystore", path, advice_if_missing, MAX_KEYSTORE_BYTES).unwrap_or_default()
 }
 
-/// Whether the text contains a keystore's `crypto` field. A file that does not parse, but has this field, may be a damaged keystore.
+/// Whether the text contains a keystore's `crypto` field. An unparsable file with this field may be a damaged keystore.
 fn has_crypto_field(json: &[u8]) -> bool {
     json.windows(8).any(|part| part == b"\"crypto\"")
 }

@@ -127,7 +127,7 @@ fn withdrawal_addresses(
     Ok(given)
 }
 
-/// Tells the operator to collect this file from `threshold` operators, and then to run `phalanx deposit combine`.
+/// Prints the next steps: collect a file of partial deposits from each of `threshold` operators, then run `phalanx deposit combine`.
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
     let deposits = count(partial.deposits.len(), "deposit");
     let threshold = lock.definition.threshold;

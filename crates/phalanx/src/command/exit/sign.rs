@@ -95,7 +95,7 @@ struct Planned {
     description: String,
 }
 
-/// Plans the exits of the selected validators, with their indices and states from a beacon node.
+/// Plans the exits of the selected validators. Fetches each validator's index and state from a beacon node.
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let data = arguments.node.data();
     let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
@@ -112,7 +112,7 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let is_wanted = |key: &GroupKey| has_selection && matches_filters(key);
     // Exits written to files can be published later, so allow validators that are too young to exit now.
     let allow_too_young = arguments.output_dir.is_some();
-    // Keep the wanted validators that can exit. The others are listed for the operator, and left out.
+    // Keep the selected validators that can exit. Those that cannot exit are shown to the operator and skipped.
     let wanted = able(lock, &chain, is_wanted, allow_too_young)?;
     let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
     // Refuse an epoch in the future.
@@ -175,8 +175,7 @@ async fn deliver_exit(
     let key = GroupKey(partial.public_key);
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
-        // `exit drop` deletes an exit's file, and leaves a note that forbids the exit. The operator wants the exit again, so delete the
-        // note.
+        // The command `exit drop` may have left a note that forbids this exit. The operator now wants the exit again, so delete that note.
         exit_store.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
@@ -187,8 +186,8 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // After `exit drop`, the running node ignores this submission as a duplicate. So store the exit on disk ourselves; the node might not
-    // publish it until it restarts.
+    // After `exit drop`, the running node ignores this submission as a duplicate. So this command stores the exit on disk itself. The node
+    // may need a restart before it publishes the exit.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(

@@ -50,8 +50,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the text that tells the operator what comes next: pass the output file to the other operators to sign. The change applies once a
-/// threshold of them have signed.
+/// Returns the instructions for the operator's next step: pass the output file to the other operators for signing. The change applies once
+/// a threshold of operators have signed.
 fn next_steps(lock: &Lock) -> String {
     format!(
         "The other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files of {} operators make the change \
@@ -60,7 +60,7 @@ fn next_steps(lock: &Lock) -> String {
     )
 }
 
-/// Reads the change to sign from another operator's file of partial registrations.
+/// Reads another operator's file of partial registrations, and returns the change that this operator should sign.
 fn change_from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
     let partial = PartialRegistrations::read(path)?;
     if partial.fork_version != lock.definition.fork_version {
@@ -81,8 +81,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows the changes and asks for confirmation; `--yes` skips the question. Without a terminal, goes ahead, except that a return to a
-/// former fee recipient needs `--yes`.
+/// Shows the changes and asks for confirmation. `--yes` skips the question. Without a terminal, the changes count as confirmed. Going back
+/// to a former fee recipient is the exception: without a terminal, it requires `--yes`.
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

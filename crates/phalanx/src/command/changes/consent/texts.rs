@@ -34,8 +34,8 @@ pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: 
     for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
         let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
         if has_files && content.removes(qbft::PeerIndex(position)) {
-            // If the leaving operator runs the cluster's *ejector* (a program that publishes exit files on request), another operator must
-            // take over and needs its own exit files.
+            // The leaving operator may run the cluster's *ejector*, a program that publishes exit files on request. Another operator must
+            // then run the ejector, and needs its own exit files to do so.
             warnings.push(format!(
                 "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
                  operator has to collect exit files now",
@@ -56,7 +56,7 @@ pub(super) fn describe_group(group: &NewValidators) -> String {
     )
 }
 
-/// Returns a warning if no existing validator has the new validators' withdrawal address.
+/// Returns a warning if the withdrawal address of the new validators is not used by any existing validator.
 pub(super) fn unknown_withdrawal_warning(
     pending_changes: &PendingChanges<'_>,
     group: &NewValidators,
@@ -73,7 +73,8 @@ pub(super) fn unknown_withdrawal_warning(
     ))
 }
 
-/// Describes the time from a ceremony to the first epoch of its new shares, as a duration if the chain is known, and otherwise in epochs.
+/// Describes how long after a ceremony the new key shares begin to sign. The text gives a duration if the chain is known, and otherwise a
+/// number of epochs.
 pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> String {
     let chain_file = ChainFile::of(&pending_changes.node.data());
     // An unreadable chain file counts as an unknown chain.
@@ -87,9 +88,11 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
     }
 }
 
-/// Returns a message that says whose approvals of the suggestion `entry` are still missing, and which command those operators have to run.
+/// Returns a message about the approvals that the suggestion `entry` still needs. The message names the missing operators and the command
+/// that they have to run.
 ///
-/// The command with `--yes` gets a longer ID: it skips the review, so nobody would notice a forged suggestion with the same short ID.
+/// `phalanx approve --yes` skips the review, so an operator would not notice a forged suggestion with the same short ID. The message
+/// therefore gives a longer ID for use with `--yes`.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
