@@ -234,7 +234,7 @@ impl Lifecycle {
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.ends.last_epoch().is_some();
-        // The ledger stores the expiry as a promise: the key shares sign nothing after their last epoch.
+        // The ledger stores the expiry as a promise: the key shares sign no block or attestation after their last epoch.
         let is_expiry_stored = facts.disk.promised.is_some();
         let must_stay_stopped = self.is_engine_stopped && is_expiry_proven && !is_expiry_stored;
         let must_stop = do_peers_announce_unknown_shares || must_stay_stopped;
@@ -274,7 +274,7 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // `has_promised` means that the peer has taken part in a ceremony. That ceremony might have replaced our key shares.
+        // `has_promised` means that the peer knows a last epoch for its key shares. So a ceremony might have replaced our key shares.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -332,7 +332,8 @@ impl Lifecycle {
 
     /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
     ///
-    /// The parcel is encrypted to each backup's public key. So the parcel can become outdated when a backup is added or discarded.
+    /// The parcel is encrypted to the public keys of backups. Backups of `lock` itself are normally left out. So the parcel can become
+    /// outdated when a backup is added or discarded.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =

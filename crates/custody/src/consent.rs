@@ -1,5 +1,5 @@
-//! The operator's consent to sign an exit, a registration or a deposit. These messages need consent because they move money and are not
-//! part of any duty.
+//! The operator's consent to sign an exit, a registration or a deposit. These messages need consent because they move money. No routine
+//! validator duty needs them.
 
 use bls::{PublicKey, ShareIndex, Signature};
 use cluster::{GroupKey, Lock, Signed};

@@ -40,8 +40,8 @@ impl HandoverAgreement {
         }
     }
 
-    /// Stores our ledger's answer: the last epoch in which this node has signed. Does nothing if we have not asked the ledger, or already
-    /// have its answer.
+    /// Stores our ledger's answer: the latest epoch in which our old shares may have signed. Does nothing if we have not asked the ledger,
+    /// or already have its answer.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
         if self.is_asked && self.own_signed_epoch.is_none() {
             self.own_signed_epoch = Some(epoch);

@@ -15,7 +15,7 @@
 //! announcements. The crate `custody` writes the keystores.
 //!
 //! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. Most operators are both. An operator that joins a
-//! running cluster is only a member. An operator that leaves is only a dealer.
+//! running cluster is only a member. A leaving operator is only a dealer, if it takes part in the ceremony at all.
 //!
 //! An *announcement* is one message to all operators. An announcement counts once every operator has *endorsed* it with a signature. So no
 //! operator can send different announcements to different peers.

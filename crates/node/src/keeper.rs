@@ -275,8 +275,8 @@ impl Keeper {
         if let Some(last) = ends.last_epoch() {
             custody.expire(last).await;
         }
-        // In case of a downgrade, also write a marker file for each abandoned (*void*) change. If this fails, the node tries again at its
-        // next start.
+        // Also write a marker file for each abandoned (*void*) change. An older release needs these files after a downgrade. If writing
+        // fails, the node tries again at its next start.
         let _ = store::ends::note_void_for_older_releases(data, &ends);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.

@@ -29,7 +29,7 @@ pub enum Error {
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
-        /// The genesis validators root of the other network, which the history belongs to.
+        /// The genesis validators root of the history that does not match the earlier histories.
         other: Root,
     },
     /// The interchange file is of another network.

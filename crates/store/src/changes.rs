@@ -364,7 +364,7 @@ fn list_paths(directory: &Path) -> Vec<PathBuf> {
     entries.flatten().map(|entry| entry.path()).collect()
 }
 
-/// Splits a file name at the first dot. Returns the suggestion's ID and the file extension.
+/// Splits a file name at the first dot. Returns the suggestion's ID and everything after that dot, such as `consent.json`.
 fn parse_file_name(name: &str) -> Option<(Id, &str)> {
     let (hex, ending) = name.split_once('.')?;
     Some((Id(Root(const_hex::decode_to_array(hex).ok()?)), ending))

@@ -198,7 +198,7 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }
 
-/// A cluster's registrations, split into those in effect, those dated in the future, and the invalid ones.
+/// The registrations that override those in the cluster lock. Also reports registrations that are invalid or dated in the future.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
     /// The newest valid registration of each validator. A validator is omitted if its newest registration is the one in the cluster lock.

@@ -35,7 +35,8 @@ pub use markers::{
     declare_after_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
 };
 
-/// Checks that the node has a ledger, or can create one from a readable signing history. The ledger is not opened, and no file is written.
+/// Checks that the node has a ledger or a readable signing history. This does not prove that a ledger can be created from that history. The
+/// ledger is not opened, and no file is written.
 ///
 /// # Errors
 /// [`Error::NoLedger`] if both are missing. An unreadable signing history is an error even if there is a ledger.

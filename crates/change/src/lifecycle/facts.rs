@@ -92,7 +92,8 @@ pub struct Disk {
     pub parcels: Vec<Label>,
     /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
     pub has_parcel_at_peer: bool,
-    /// The pending exits that must be signed again with the next lock's key shares. So far, only the present shares have signed them.
+    /// The pending exits that the present key shares have signed, but the next lock's shares have not. The node signs these exits again,
+    /// unless the next lock lowers the threshold.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The brake's files, or `None` if one of them cannot be read.
     pub brake: Option<StoredBrake>,
@@ -112,8 +113,8 @@ pub struct Operator {
     pub lock: Option<Root>,
     /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the operator's node has promised to stop signing with its key shares after a certain epoch. The node's ledger stores the
-    /// promise.
+    /// Whether the operator's node reports that its key shares stop signing after a certain epoch. That node knows the epoch from its
+    /// ledger, or from a change of the cluster.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,

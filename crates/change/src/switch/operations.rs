@@ -41,7 +41,8 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks, with a proof of each replacement.
+    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks. For each lock, the file holds any
+    /// reports that the lock was replaced.
     StoreReplacementProofs {
         /// Whether the node signs its own report that the lock was replaced, and adds the report to the file.
         add_own_report: bool,

@@ -38,8 +38,8 @@ const MOST_THREADS: usize = 64;
 
 /// Serves the file requests of a confined process until the process ends or the socket fails.
 ///
-/// `right` returns what the process may do with a path. That path is always absolute and has no `.` components. `refused` is called
-/// whenever access to a file is denied.
+/// `right` returns what the process may do with a path. That path is always absolute and has no `.` components. `refused` is called with
+/// each path to which access is denied. Refused connections to sockets are not reported.
 pub fn serve(
     socket: &OwnedFd,
     right: impl Fn(&Path) -> Option<Right> + Sync,

@@ -238,8 +238,8 @@ impl Trust {
         self.unsupported.remove(&peer);
     }
 
-    /// Forgets the peers' claims about this node's signatures, and the period that each claim covers. The next queries ask every peer
-    /// again.
+    /// Forgets the peers' claims about this node's signatures, and the period that the claims cover together. The next queries ask every
+    /// peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;

@@ -366,7 +366,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // It may be too late to abort a resumed ceremony, so the ceremony must be able to finish. Skip the readiness check in that case.
+    // Skip the readiness check when a ceremony resumes. It may be too late to abort that ceremony, so it must be able to finish.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;

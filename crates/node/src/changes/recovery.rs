@@ -159,8 +159,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges proofs and parcels with one peer. Each new connection triggers an exchange. So does a new proof or parcel at this node.
-    /// Otherwise, the exchange is repeated at growing intervals.
+    /// Exchanges proofs and parcels with one peer. Each new connection triggers an exchange. So does a new proof at this node, or a new
+    /// parcel of this node's own key shares. Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();

@@ -35,7 +35,7 @@ pub(crate) enum Request {
     /// that no process can have signed with these new shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Return the validators whose key shares are decrypted. The value is the decryption progress that the node saw last. The keeper
-    /// answers when that progress changes, or at once if the value is `None`.
+    /// answers as soon as the current progress differs from that value. If the value is `None`, the keeper answers at once.
     Shares(Option<Decryption>),
     /// Store this content of `chain.json`.
     StoreChain(String),

@@ -105,7 +105,8 @@ impl Recovering<'_> {
     ///
     /// # Errors
     /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is invalid, or if the parcel was made for another lock. The
-    /// validators in `new_lock` must match this cluster's, and this node's shares in `new_lock` must match the parcel's.
+    /// validators in `new_lock` must match those in the restored lock, but `new_lock` may add more at the end. This node's shares in
+    /// `new_lock` must match the parcel's.
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;

@@ -1,5 +1,5 @@
-//! A marker file records that this node has verified its cluster lock. The verification takes seconds for thousands of validators. With the
-//! marker, the node can skip it at every later start.
+//! A marker file records that this node has verified its cluster lock. The verification takes seconds for thousands of validators. While
+//! the marker is valid, a starting node skips the verification.
 //!
 //! The marker is authenticated with the node's private key, and becomes invalid if any byte of the lock file changes. Without a valid
 //! marker, the lock is verified again.

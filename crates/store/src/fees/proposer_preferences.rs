@@ -122,7 +122,7 @@ impl PreferenceStore {
             .collect();
         let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
         let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
-        // Release the mutex before writing to disk. The engine's task needs the same mutex, and must never wait for the disk.
+        // Unlock the preferences before writing to disk. The engine's task also locks the preferences, and must never wait for the disk.
         drop(known_preferences);
         let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
         if let Some(path) = locked_path.as_ref()

@@ -128,8 +128,8 @@ fn refuse_other_cluster(lock_hash: Root) -> Reply {
     ))
 }
 
-/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. Those processes may only
-/// ask whether the key shares have a last epoch.
+/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. The only exception is
+/// the command that asks whether the key shares have a last epoch.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,

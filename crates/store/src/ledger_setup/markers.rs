@@ -33,8 +33,8 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client has used the keys if they were split or came with a signing history. That client might still be running. One
-    // exception: a history that reaches the current epoch probably comes from this cluster itself.
+    // Another client has used the keys if they were split or came with a signing history. That client might still be running. A history
+    // that reaches the current epoch does not count, because it probably comes from this cluster itself. Split keys always count.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -53,8 +53,8 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Requests a doppelganger check for the node's first start. An imported history comes from another client, and that client might still be
-/// running. Returns whether the marker file for the check was written.
+/// Requests a doppelganger check for the node's first start. An imported history may come from another client that is still running.
+/// Returns whether the marker file for the check was written.
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///

@@ -77,7 +77,7 @@ impl Texts {
 
     /// Updates the status with a step's findings, and logs those that are new.
     pub(super) fn show(&mut self, findings: Findings, snapshot: &Snapshot, jobs: &Jobs) {
-        // Remember the messages of the last step, so that the next step logs only new messages.
+        // Remember the messages of the previous step, so that this step logs only new messages.
         self.previous_messages = std::mem::take(&mut self.current_messages);
         self.show_locks(&findings);
         self.show_restored_shares(&findings);

@@ -89,8 +89,8 @@ pub(super) fn examine_directory(
     Ok(warnings)
 }
 
-/// Returns a warning for each key that is in the signing history but not in the new cluster. Also warns if a key's latest record is very
-/// old or lies in the future.
+/// Returns a warning for each key that is in the signing history but not in the new cluster. Also warns if a key's latest attestation is
+/// more than `FRESH_EPOCHS` old, or lies in the future.
 pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Vec<String> {
     let cluster_keys: BTreeSet<_> =
         cluster.lock.validators.iter().map(|validator| validator.group_key.0).collect();
