@@ -38,8 +38,8 @@ pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signatur
     results.into_iter().map(|result| result.map(|(signature, _)| signature)).collect()
 }
 
-/// Like [`verify_batch`], but also returns each valid claim's root, hashed to the curve. The caller can reuse these hashes to combine the
-/// signatures.
+/// Like [`verify_batch`], but also returns the hash-to-curve point of each valid claim's root. The caller can reuse these points to combine
+/// the signatures.
 pub fn verify_batch_with_hashes(
     claims: &[Claim<'_>],
     seed: [u8; 32],

@@ -121,7 +121,8 @@ impl Commitment {
     /// Returns the commitment to the sum of the polynomials. Panics unless all commitments have the same length.
     ///
     /// # Errors
-    /// [`Error::Empty`]: `commitments` is empty. [`Error::PublicKey`]: points cancel each other out, so a dealer is at fault.
+    /// [`Error::Empty`]: `commitments` is empty. [`Error::PublicKey`]: the dealers' points cancel each other out. A dealer is then at
+    /// fault.
     pub fn sum(commitments: &[&Commitment]) -> Result<Commitment, Error> {
         let (first, rest) = commitments.split_first().ok_or(Error::Empty)?;
         let sum_coefficient = |position: usize| {

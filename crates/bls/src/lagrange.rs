@@ -54,8 +54,8 @@ impl Lagrange {
         self.interpolate::<C>(points)
     }
 
-    /// Evaluates a polynomial from its known values, `points`. These must be in the same order as the weights. The x-coordinate of the
-    /// result was fixed when the weights were computed.
+    /// Evaluates a polynomial at the x-coordinate that the weights were computed for. `points` holds the polynomial's known values, and
+    /// must be in the same order as the weights.
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
@@ -243,8 +243,8 @@ impl Digits {
     /// Converts an integer to signed digits. Uses the non-adjacent form (NAF) if it has fewer non-zero digits than plain binary.
     fn of(value: i64) -> Digits {
         let magnitude = value.unsigned_abs();
-        // n = (3n − n) / 2. Subtract bit by bit: a bit that only 3n has gives the digit +1, and a bit that only n has gives the digit −1.
-        // The shift divides by two. The result is the NAF.
+        // Write the magnitude n as (3n − n) / 2, and subtract bit by bit. The digit is +1 where only 3n has a set bit. It is −1 where only
+        // n has a set bit. The shift divides by two. The result is the NAF.
         let tripled = 3 * magnitude;
         let differing_bits = magnitude ^ tripled;
         let plus = (tripled & differing_bits) >> 1;

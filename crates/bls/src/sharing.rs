@@ -41,7 +41,7 @@ pub fn recover(shares: &[(ShareIndex, SecretKey)]) -> Result<SecretKey, Error> {
     SecretKey::from_scalar(&secret)
 }
 
-/// The group's public key, from the first `threshold` of these shares' public keys.
+/// Computes the group's public key from the first `threshold` entries of `shares`.
 ///
 /// # Errors
 /// There are no shares, a share is given twice, or `threshold` is not between 1 and the number of shares. [`Error::PublicKey`]: the result

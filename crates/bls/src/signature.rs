@@ -220,7 +220,7 @@ fn sum<'a>(points: impl Iterator<Item = &'a min_pk::Signature>) -> Result<min_pk
     Ok(sum.to_signature())
 }
 
-/// Whether the signature is the sum of these keys' signatures of the message.
+/// Whether `signature` is a valid aggregate signature of `message` by all `keys`.
 ///
 /// This check is sound only if each key's owner has proved that it knows the secret key. Otherwise, an attacker can choose a rogue key that
 /// cancels the other keys. Returns false if `keys` is empty.

@@ -93,7 +93,7 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports that a change has produced a new lock. The change with the most reports comes last.
+    /// Returns the operators' reports. Each report says that a change has produced a new lock. The change with the most reports comes last.
     ///
     /// The order matters if an operator has reported several changes, because [`Ends`] keeps only that operator's last report.
     pub fn reports(&self) -> Vec<Statement> {
@@ -107,7 +107,7 @@ impl Board {
             .collect()
     }
 
-    /// Returns the suggestions of the changes that have made new key shares.
+    /// Returns the suggestions that have led to new key shares.
     pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &Statement> {
         // Only a change that made new key shares has a `last_epoch`: the last epoch in which the old shares may sign.
         let with_new_shares = self.entries.values().filter(|entry| entry.last_epoch().is_some());
@@ -124,8 +124,8 @@ impl Board {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
-        // A restored node can get its signed approval back from a peer, so that approval alone is not enough. The node also needs
-        // `has_consent`: a record on the local disk that the operator has approved on this machine.
+        // A restored node can get its signed approval back from a peer, so that approval alone is not enough. The operator must also have
+        // approved on this machine. `has_consent` says whether the local disk has a record of that.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
         accepts_answers && is_asked && !has_answered
@@ -180,8 +180,8 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks `content` for conflicts with the suggestions that bind this operator. For example, a suggestion binds an operator who has
-    /// approved it. Ignores the suggestion `except`.
+    /// Checks that `content` does not conflict with an earlier commitment of this operator, such as an approved suggestion. Ignores the
+    /// suggestion `except`.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
@@ -201,7 +201,7 @@ impl Board {
         Ok(())
     }
 
-    /// Whether this node's operator is committed to `entry`. If so, and if `proposed` conflicts with `entry`, then `proposed` must wait.
+    /// Whether this node's operator is committed to `entry`. A commitment makes `proposed` wait if the two changes conflict.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -214,8 +214,8 @@ impl Board {
             return matches!(state, State::Agreed | State::Done);
         }
         match state {
-            // Our approval blocks other changes only until we have sent our signatures. If it blocked them longer, a peer that never signs
-            // could block them forever.
+            // Our approval blocks other changes only until we have sent our signatures. Otherwise a peer that never signs could block
+            // conflicting changes forever.
             State::Open | State::Agreed => {
                 entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
             }
@@ -313,7 +313,7 @@ impl Board {
     /// Records that this node has begun the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
     /// the new lock.
     ///
-    /// After a restart, call this before loading the stored statements, so that the board accepts that suggestion even if it is old.
+    /// After a restart, call this before loading the stored statements. The board then accepts the suggestion `id`, however old it is.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }
@@ -364,8 +364,8 @@ impl Board {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // If this operator suggested the exit files, the node must not release the signatures. The operator's CLI command releases them
-        // instead, after it has written the files.
+        // If our operator suggested the exit files, the node must not send the signatures. Instead, the operator's CLI command first writes
+        // the files and then sends the signatures.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -410,8 +410,8 @@ impl Board {
         let has_valid_lifetime =
             expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime));
         let is_timely = !is_dated_ahead && has_valid_lifetime && !is_past_retention(suggestion, now);
-        // If this node has begun the suggestion's ceremony, the node needs the suggestion after a restart. So skip these checks in that
-        // case.
+        // Skip these checks if this node has already begun the suggestion's ceremony. The node must be able to load that suggestion again
+        // after a restart.
         if self.ceremony != Some(id) {
             if !is_timely {
                 return Err(Refusal::Time);
@@ -434,8 +434,7 @@ impl Board {
     }
 }
 
-/// Whether a node has to combine the partial signatures that the operators have released for this change. Applies to changes that need no
-/// ceremony.
+/// Whether the node has to combine the operators' partial signatures for this change. Applies only to changes without a ceremony.
 fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();
@@ -457,7 +456,7 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 ///
 /// A `Signatures` statement is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
 fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    // The author may suggest and withdraw a change even if the change does not need the author's approval.
+    // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
     let may_speak = is_author_suggesting_or_withdrawing || entry.needed.operators.contains(&operator);

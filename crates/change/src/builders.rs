@@ -1,8 +1,7 @@
 //! How a node keeps up with its cluster's list of builders.
 //!
-//! An approved suggestion sets the list of builders. But suggestions expire. A node may never see that suggestion if the node is new, was
-//! restored, or was offline for a long time. Therefore every node reports its list to its peers, and adopts a newer list on which enough
-//! peers agree.
+//! An approved suggestion sets the list of builders. But suggestions expire. So a node can miss the list if the node is new, was restored,
+//! or was offline for a long time. Therefore every node reports its list to its peers, and adopts a newer list on which enough peers agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,8 +49,8 @@ impl PeerReports {
         self.reports.insert(peer, report);
     }
 
-    /// Returns the newest valid list of builders that is newer than `own`. At least f + 1 peers must report that list, and never fewer than
-    /// two. So no single peer can make the cluster trust a builder.
+    /// Returns the newest valid list of builders that is newer than `own`. A list counts only if f + 1 or more peers report it. Even if f
+    /// is 0, two peers are required. So no single peer can make the cluster trust a builder.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);

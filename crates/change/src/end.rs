@@ -84,8 +84,8 @@ pub struct Ends {
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<Statement>,
-    /// The suggestions that removed operators, according to `reports`. Each report identifies its suggestion by hash, so a sender cannot
-    /// substitute another suggestion.
+    /// The suggestions to remove operators. `reports` shows that these suggestions were carried out. Each report identifies its suggestion
+    /// by hash, so a sender cannot substitute another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Statement>,
 }
@@ -96,7 +96,7 @@ struct Reports {
     by_key: BTreeMap<ReportKey, (End, Statement)>,
 }
 
-/// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when its key shares
+/// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when the key shares
 /// are replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReportKey {
@@ -119,7 +119,7 @@ impl End {
     }
 }
 
-/// The stored form of one lock. It holds the reports in which operators say that this lock was replaced.
+/// The stored form of one cluster lock, with the operators' reports of its replacement.
 #[derive(Serialize, Deserialize)]
 struct StoredLock {
     lock: LockSummary,
@@ -183,8 +183,7 @@ impl Reports {
 impl Ends {
     /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
-    /// Damaged data is skipped. Each report is about one cluster lock. If this node still knows that lock, peers can supply a skipped
-    /// report again.
+    /// Damaged data is skipped. Peers can resend a lost report, but only for a cluster lock that this node still knows.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -243,7 +242,7 @@ impl Ends {
         serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
     }
 
-    /// Returns the lock that the node runs, with the reports that this lock was replaced.
+    /// Returns the node's current cluster lock, and any reports of its replacement.
     fn present(&self) -> &(LockSummary, Reports) {
         &self.locks[0]
     }
@@ -355,8 +354,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // We keep only one report per operator and kind. So a false report that we hold could keep out a report that a proof needs. If
-            // the offered reports prove more than the held reports, overwrite the held ones.
+            // We keep only one report per operator and kind. A false report could thus take the place of a true one and block a proof. So
+            // if the offered reports prove more than our stored reports, overwrite the stored ones.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -412,8 +411,8 @@ impl Ends {
         Ok(is_new)
     }
 
-    /// Returns the signed reports that the `asked` locks were replaced. If a reported change removed operators, the result also holds the
-    /// `Suggestion` for that change.
+    /// Returns the signed reports about the locks in `asked`. Each report says that a lock was replaced. If a reported change removed
+    /// operators, the result also holds the `Suggestion` for that change.
     pub fn evidence(&self, asked: &[Root]) -> Evidence {
         let reports = self.reports(asked);
         let reported: BTreeSet<Id> = reports.iter().map(Statement::id).collect();
@@ -439,15 +438,15 @@ impl Ends {
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of removed operators. Such a node is listed in a former lock, but not in the present lock. A former lock counts
-    /// only if there is proof that its key shares were replaced. The node may not know yet that it was removed.
+    /// Returns the nodes of removed operators. These nodes may not know yet that they were removed. They are listed in a former lock, but
+    /// not in the present lock. A former lock counts only if there is proof that its key shares were replaced.
     pub fn removed_nodes(&self) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let former_nodes = self.locks_with_replaced_shares().flat_map(|lock| &lock.nodes);
         former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
     }
 
-    /// Returns the locks to ask the peers about. For each of these locks, this node has no proof that the key shares were replaced.
+    /// Returns the locks whose key shares have no proven replacement yet. The node asks its peers about these locks.
     ///
     /// The latest lock comes first. The list has at most `MAX_ASKED_LOCKS` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
@@ -482,8 +481,8 @@ impl Ends {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // Only the change's suggestion names the removed operators. A peer might not send the suggestion if the peer is faulty or runs
-        // release 0.4.0. Without the suggestion, assume that this operator might have been removed.
+        // The removed operators are named only in the suggestion for the change. That suggestion may never arrive from a faulty peer, or
+        // from a peer on release 0.4.0. Without the suggestion, assume that this operator might have been removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }

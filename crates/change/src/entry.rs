@@ -66,13 +66,12 @@ impl Entry {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
 
-    /// Returns the operators that will not carry out the change, either because they have declined or because their node has failed to
-    /// carry it out.
+    /// Returns the operators that will not carry out the change. Each has either declined it, or reported a failure.
     pub fn against(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
 
-    /// Returns the operators that have approved, and have not declined or failed since.
+    /// Returns the operators that have approved. Leaves out those that later declined or failed.
     pub fn approved(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Approval) - &self.against()
     }
@@ -126,7 +125,7 @@ impl Entry {
         if is_blocked_by(self.said(Kind::Decline)) {
             return State::Declined;
         }
-        // `against` has the operators who declined, and also those whose node has failed to carry out the change.
+        // `against()` returns each operator who declined, or whose node failed to carry out the change.
         if is_blocked_by(self.against()) {
             return State::Failed;
         }

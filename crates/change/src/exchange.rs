@@ -15,8 +15,8 @@ use crate::entry::Entry;
 use crate::limits::{ANSWER_STATEMENTS, PER_AUTHOR, STATEMENT_BYTES};
 use crate::statement::{Id, Kind, Statement};
 
-/// Asks a peer for missing statements. Lists the statements that the asking node already has, each identified by suggestion, kind and
-/// operator.
+/// Asks a peer for missing statements. The question lists the statements that the sender already has. A statement is identified by its
+/// suggestion, kind and operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
     lock: Root,
@@ -70,8 +70,8 @@ impl Question {
         false
     }
 
-    /// Returns the statements that `board` has and the asking node lacks, as many as fit in one answer. The asking node can add them to its
-    /// own board in the returned order.
+    /// Returns the statements from `board` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
+    /// its own board in the returned order.
     pub fn answer<'a>(&self, board: &'a Board) -> Vec<&'a Statement> {
         if self.lock != board.lock().lock_hash {
             return Vec::new();
@@ -120,8 +120,7 @@ impl Question {
         }
     }
 
-    /// Returns the authors that have reached their limit at the asking node. That node accepts at most `PER_AUTHOR` suggestions from each
-    /// author.
+    /// The asking node accepts at most `PER_AUTHOR` suggestions from each author. Returns the authors that have reached this limit.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
         for signers_by_kind in self.has.values() {
@@ -134,7 +133,7 @@ impl Question {
         suggestions_by_author.into_keys().collect()
     }
 
-    /// Whether the asking node already has a certain statement: the one of type `kind` that `operator` made about the suggestion `id`.
+    /// Whether the asking node already has this operator's statement of this kind about the suggestion `id`.
     fn has_statement(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)

@@ -1,5 +1,5 @@
-//! Records who has received signatures of exits. Such a signature stays valid even after the key shares are replaced, so no entry is ever
-//! removed.
+//! Records who has received signatures of exits. Such a signature stays valid even after the key shares are replaced. So this record never
+//! forgets a recipient.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,8 +95,8 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Merge holders with the same description, such as all former operators. The description includes the number of validators. Pass 0
-        // as that number, so that different numbers do not keep holders apart.
+        // Merge holders with the same description, such as all former operators. A description includes a number of validators, which must
+        // not affect the merging. So pass 0 for every holder.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();

@@ -16,7 +16,7 @@ pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 /// Returns the two [`Dropped`] notes that would mark this exit as cancelled. One note names the exit's epoch. The other covers all exits of
 /// the validator.
 ///
-/// The caller checks whether either note is stored, and deletes both if the operator later signs or approves the exit.
+/// The caller checks whether either note is stored. If the operator later signs or approves the exit, the caller deletes both notes.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }

@@ -46,10 +46,10 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The key shares' expiry epoch, as proven by the operators' reports and last sent to the ledger. Prevents sending the same epoch
-    /// twice.
+    /// The operators' reports can prove the epoch after which the key shares expire. This field remembers the proven epoch that was last
+    /// sent to the ledger, to avoid sending it twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch from a recovered lock. It is set when the epoch is sent to the ledger, so that the epoch is not sent twice.
+    /// The expiry epoch from a recovered lock. This field remembers what was sent to the ledger, so that the same epoch is not sent twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -74,7 +74,7 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// Whether, for this restart, the node has already asked its peers if they can sign.
+    /// Whether the node has already asked its peers if they can sign. The node asks once per turn.
     has_asked: bool,
 }
 
@@ -193,8 +193,8 @@ impl Lifecycle {
         }
     }
 
-    /// Compares each peer's lock with this node's lock. The locks may differ briefly, while the nodes restart with a new lock. A peer whose
-    /// lock differs for longer is listed in `findings.other_locks`.
+    /// Compares each peer's lock with this node's lock. A brief mismatch is normal while the nodes restart with a new lock. If the mismatch
+    /// lasts, the peer is listed in `findings.other_locks`.
     fn compare_locks(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let current_slot = self.spec.slot_at_ns(facts.now.0);
         let me = self.me;
@@ -229,8 +229,8 @@ impl Lifecycle {
 
     /// Stops the engine from signing while more than f peers announce unknown key shares, and lets it resume afterwards.
     ///
-    /// While the engine is stopped, this node may learn that its shares expire. Expired shares must never sign, so the engine then stays
-    /// stopped until the ledger has stored the expiry.
+    /// While the engine is stopped, this node may learn that its shares expire. Expired shares must never sign. So the engine does not
+    /// resume until the ledger has stored that expiry.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.ends.last_epoch().is_some();
@@ -247,9 +247,9 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// The restored shares might have expired since the backup. Peers might then be attesting with newer shares. So doubt every peer that
-    /// has stored an expiry or has not reported yet. If our own ledger has stored the expiry, the ledger enforces it, and no peer is
-    /// doubted.
+    /// The restored shares might have expired since the backup. Peers might then be attesting with newer shares. So doubt a peer if it has
+    /// stored an expiry, or has not reported yet. Doubt no peer if our own ledger has stored the expiry, because the ledger then enforces
+    /// it.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -291,8 +291,8 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Sets `are_shares_replaced` if more than f peers announce key shares that differ from this node's. They must keep doing so for at
-    /// least `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Checks whether more than f peers announce key shares that differ from ours. Sets `are_shares_replaced` once that has lasted for
+    /// `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // `Contradicted` and `Replaced` both mean that more than f peers announce different key shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -332,14 +332,14 @@ impl Lifecycle {
 
     /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
     ///
-    /// The parcel is encrypted to the public keys of backups. Backups of `lock` itself are normally left out. So the parcel can become
-    /// outdated when a backup is added or discarded.
+    /// The parcel is encrypted to the public keys of backups, so adding or discarding a backup can make the parcel outdated. Backups of
+    /// `lock` itself are normally not among the recipients.
     fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing =
             disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
-        // Discarded backups can still open an earlier parcel. So that parcel must be overwritten, even if the only recipients left are
-        // backups of `lock`.
+        // A discarded backup can still decrypt an earlier parcel, so that parcel must be overwritten. If only backups of `lock` remain, the
+        // new parcel is encrypted for them.
         let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
         let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
         if recipients.is_empty() {
@@ -398,8 +398,8 @@ impl Lifecycle {
         step.findings.retention = Some(retention);
     }
 
-    /// Restarts the node with the next lock. This restart is called the *switch*. It waits until the next lock is verified and the switch
-    /// is due.
+    /// Restarts the node with the next lock. This restart is called the *switch*. The node restarts only once the next lock is verified and
+    /// the switch is due.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
@@ -520,7 +520,7 @@ impl Lifecycle {
         true
     }
 
-    /// Whether too few other nodes can sign to reach the threshold without this node.
+    /// Whether the cluster needs this node to reach the threshold, because too few other nodes can sign.
     fn is_needed_for_threshold(&self, facts: &Facts<'_>) -> bool {
         let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
         let signing_peers =
@@ -555,8 +555,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the peer's key shares, if it differs from ours.
 ///
-/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those shares. This function
-/// returns that hash only if our node has missed the edit.
+/// After `phalanx edit`, a peer may run a second node with the new shares. Their hash, `peer.second_shares`, is returned only if our node
+/// has missed the edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -578,7 +578,7 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the next key shares take over. Returns `None` if the node has no next key shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // Use the old shares' last epoch from the operators' reports, or else from the ledger.
+        // The operators' reports give the last epoch of the old shares. If they give none, use the epoch in the ledger.
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch

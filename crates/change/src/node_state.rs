@@ -111,8 +111,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the ledger is trusted. Unused key shares have signed nothing, so the node can skip the rollback check
-    /// until their first slot ends. Returns `None` after that slot.
+    /// Returns the time from which the ledger is trusted. Returns `None` once the first slot of these key shares has ended. Until then, the
+    /// node can skip the rollback check, because unused shares have signed nothing.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -172,7 +172,7 @@ impl NodeState {
         self.left.is_some()
     }
 
-    /// Whether the operator has left the cluster with this lock hash. After the operator has left, the node no longer runs.
+    /// Whether the operator has left the cluster that `lock_hash` identifies. After the operator has left, the node no longer runs.
     pub fn has_left(self, lock_hash: Root) -> bool {
         self.left == Some(lock_hash)
     }

@@ -55,15 +55,16 @@ impl Generation {
             let do_shares_expire = present_expiry.is_some();
             return self.validators > present.validators && !do_shares_expire;
         }
-        // A generation's key shares start to sign after its `last_old_epoch`. So a higher epoch means newer shares. The first generation
-        // has `None`.
+        // A generation's key shares start to sign after its `last_old_epoch`. So a higher epoch means newer shares. For the first
+        // generation, `last_old_epoch` is `None`.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
         // The key shares in the parcel must start to sign only after ours expire. If we do not know when ours expire, skip this check.
         let is_free_of_overlap = present_expiry.is_none_or(|expiry| self.last_old_epoch >= Some(expiry));
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses the newest usable parcel among those that a peer offers to a restored node. A parcel is an encrypted copy of key shares.
+    /// Chooses the newest usable parcel for a restored node. `offered` lists the restored node's parcels that one peer has stored. A parcel
+    /// is an encrypted copy of key shares.
     ///
     /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer parcel nor a proof that this lock was
     /// replaced.
@@ -76,7 +77,7 @@ impl Generation {
         let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
         let proven_change = ends.end();
         if proven_change.is_none() {
-            // A newer parcel alone proves nothing. The cluster may have abandoned the ceremony that made these shares, and may still sign
+            // A newer parcel alone proves nothing. Its key shares may come from an abandoned ceremony. The cluster would then still sign
             // with the restored shares.
             if newest.is_some() {
                 return Err("it has a parcel, but no proof that the cluster has changed");
@@ -98,7 +99,7 @@ impl Generation {
 pub struct RecoveryKey {
     /// The public key, as a recipient string of the age encryption format.
     pub recipient: String,
-    /// The hash of the cluster lock that was backed up when this key was made.
+    /// The hash of the cluster lock in this key's backup.
     pub lock: Root,
 }
 
@@ -123,11 +124,11 @@ impl RecoveryKeys {
 
     /// Returns the recipients of the parcel that holds `lock`'s key shares: one public key per backup.
     ///
-    /// Backups of `lock` itself are normally left out. They already have these shares, protected by the keystores' passphrase. A parcel
-    /// would let a thief of such a backup bypass the passphrase.
+    /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
+    /// stole such a backup could otherwise open the parcel, and so bypass the passphrase.
     ///
-    /// There is one exception: a parcel already exists, and all backups of other locks were discarded. The discarded backups can still open
-    /// that parcel, so it must be replaced. The new parcel is then encrypted to the backups of `lock`, because no others remain.
+    /// There is one exception. If all backups of other locks were discarded, they can still open an existing parcel. So that parcel must be
+    /// replaced. The new parcel is then encrypted to the backups of `lock`, because no others remain.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;

@@ -55,8 +55,8 @@ pub fn first_action(
 /// What a starting node does if a marker file says that its key shares are unused. Unused shares need no rollback check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// Wait until the peers restart with the new key shares, at the given time. The "unused shares" marker is kept, so that the node
-    /// resumes the wait after a restart.
+    /// Wait until the given time, when the peers restart with the new key shares. The "unused shares" marker is kept, so that this node
+    /// resumes the wait if it restarts earlier.
     WaitUntil(Time),
     /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
     /// would still treat the shares as unused, and would skip the rollback check.
@@ -110,8 +110,7 @@ impl Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =
             circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
-        // The ledger lacks signatures if the node was restored from a backup or has replaced Charon. In both cases the rollback check
-        // always runs.
+        // If the node was restored from a backup or has replaced Charon, its ledger is incomplete. The rollback check then always runs.
         let trusts_ledger = is_ledger_presumed_complete && node_state.can_trust_ledger();
         let watch = node_state.watch(circumstances.doppelganger_epochs, circumstances.has_new_shares);
         Precautions { trusts_ledger, watch, is_restored: node_state.is_restored() }

@@ -13,8 +13,8 @@ pub use crate::node_state::UnusedShares;
 /// wait, in epochs.
 const CEREMONY_WAIT_EPOCHS: u64 = 10;
 
-/// A node postpones its restart if too few other nodes can sign, but at most this many times. Without this limit, a dead peer would block a
-/// change for ever.
+/// The maximum number of times that a node postpones its restart. A node postpones it when too few other nodes can sign. Without this
+/// limit, a dead peer would block a change for ever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
 /// Whether pending exits are carried over to the new key shares. To carry an exit over, the node signs it again with the new shares.

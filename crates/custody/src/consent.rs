@@ -25,8 +25,7 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Returns consent to sign `exits` again with the new key share. The consent covers only the exits that have a valid signature from the
-    /// old key share.
+    /// Returns consent to sign `exits` again with the new key share. An exit is covered only if the old key share has validly signed it.
     ///
     /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(

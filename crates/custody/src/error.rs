@@ -124,8 +124,7 @@ pub enum Error {
         /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
-    /// The ledger belongs to another cluster lock, whose key shares have an expiry epoch. The key shares of this lock need their own
-    /// ledger.
+    /// The ledger belongs to an old cluster lock, whose key shares have an expiry epoch. The new lock's key shares need their own ledger.
     #[error(
         "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
          new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()

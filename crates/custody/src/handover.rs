@@ -52,8 +52,8 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
-        // Check that no ceremony has replaced the key shares. Such a ceremony would have stored the shares' last epoch (a *promise*) in the
-        // ledger.
+        // Check that no ceremony has replaced the key shares. Such a ceremony leaves a *promise* in the ledger: the last epoch in which the
+        // shares may sign.
         Command::Unchanged => require_no_promise(ledger),
         Command::SignedUpTo => match ledger.handover() {
             Some(promise) => already_promised(promise.last_epoch),

@@ -49,7 +49,7 @@ impl KeyCeremony {
     /// Whether the ceremony's journal was encrypted with this passphrase. If so, the ceremony needs the passphrase to resume.
     pub fn needs_passphrase(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
         let opens_with = |candidate| CeremonyJournal::open(journal, key, candidate, ceremony).is_ok();
-        // An unprotected journal opens with any passphrase. So also check that the journal does not open without one.
+        // An unprotected journal opens with any passphrase. So also check that opening fails when no passphrase is given.
         journal.exists() && opens_with(Some(passphrase)) && !opens_with(None)
     }
 

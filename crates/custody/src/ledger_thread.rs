@@ -91,8 +91,8 @@ struct LedgerThread<S: Store, F> {
     /// The last epoch in which the key shares may sign, if any. A ceremony sets this limit for the handover to new shares. The limit can be
     /// withdrawn.
     promised_handover: Option<Handover>,
-    /// The last epoch in which the key shares may sign, once there is proof that the cluster lock was replaced. Unlike `promised_handover`,
-    /// this limit is permanent.
+    /// The last epoch in which the key shares may sign. This field is set once there is proof that the cluster lock was replaced. Unlike
+    /// `promised_handover`, this limit is permanent.
     expiry: Option<Handover>,
     /// The validators for which this node had signed more than the ledger recorded. The next `fast_forward` reports them to the node, and
     /// empties this list.
@@ -120,8 +120,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Returns the current slot according to the system clock. If that clock was set back, the time is computed instead: the thread's start
-    /// time plus the time elapsed on the monotonic clock.
+    /// Returns the current slot according to the system clock. If that clock was set back, this function uses the monotonic clock instead.
+    /// It then adds the elapsed time to the thread's start time.
     fn present(&self) -> Present {
         let (start_time, start_instant) = self.started;
         let now = SystemTime::now().max(start_time + start_instant.elapsed());
@@ -184,8 +184,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Asks the ledger for a permit. Remembers the highest epochs and slot that the ledger has granted to each validator. These are needed
-    /// if the ledger has to be reopened.
+    /// Asks the ledger for a permit. Remembers each validator's highest permitted epochs and slot, in case the ledger has to be reopened.
     fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
         // The ledger forgets the slashed validators when it is reopened, so set them every time.
@@ -205,7 +204,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         S::permit_to_sign(ledger, request)
     }
 
-    /// Brings the ledger up to date with what the peers have seen this node sign. Returns the validators for which the ledger was behind.
+    /// Updates the ledger from the peers' records of this node's signatures. Returns the validators for which the ledger was behind.
     ///
     /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below them.
     fn fast_forward(
@@ -318,7 +317,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                 validators,
                 "an older copy replaced the slashing ledger while this node was running; the missing records are restored"
             );
-            // These validators are reported to the node when it next asks to fast-forward the ledger.
+            // Keep these validators for the reply to the node's next `fast_forward` request.
             self.unreported.extend(behind);
         }
         Ok(ledger)

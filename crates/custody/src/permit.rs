@@ -67,8 +67,8 @@ impl LedgerStore for SqliteStore {
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
         let verdicts = ledger.permit_again(request)?;
-        // This store is not durable, so return a permit that allows no key to sign. The permit still tells the caller what the ledger has
-        // refused.
+        // This store is not durable, so the returned permit must not let any key sign. The permit still tells the caller what the ledger
+        // has refused.
         let may_sign = |_: &GroupKey| false;
         Ok(SigningPermit::new(&verdicts, may_sign))
     }

@@ -34,7 +34,7 @@ impl ShareDirectory<'_> {
     /// Decrypts all keystores and returns the secret shares. Use this when an operation needs the secrets themselves, not just signatures.
     ///
     /// # Errors
-    /// Fails if a keystore cannot be opened. A keystore that the lock does not list is an error only if a share is also missing. The
+    /// Fails if a keystore cannot be opened. Also fails if a key share is missing and some keystore is not listed in the lock. The
     /// keystores then probably belong to another lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
@@ -48,7 +48,7 @@ impl ShareDirectory<'_> {
             }
         }
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        // Ignore keystores that the lock does not list, unless a key share is missing. In that case such a keystore is the likely cause, so
+        // A keystore that the lock does not list is normally ignored. But if a key share is missing, that keystore is the likely cause. So
         // return its error.
         if let Some(error) = unlisted_keystore_errors.into_iter().next()
             && validators.len() < lock.validators.len()
@@ -72,7 +72,7 @@ impl ShareDirectory<'_> {
         Ok(NodeShares::from(shares))
     }
 
-    /// Checks that the key share number `share_number` is present for every validator, and can be decrypted.
+    /// Checks that every validator's key share with this `share_number` is present and can be decrypted.
     ///
     /// # Errors
     /// As [`ShareDirectory::shares_of_node`].

@@ -106,7 +106,8 @@ impl Ceremony {
         };
         if let Err(failure) = result {
             self.is_over = true;
-            // If we have not signed the new lock, nobody can complete it. In that case, let the old shares sign again.
+            // Nobody can complete the new lock without our signature. So if we have not signed the lock, withdraw the expiry of the old key
+            // shares.
             let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
             if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
@@ -118,8 +119,8 @@ impl Ceremony {
     /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
     /// that are still due.
     ///
-    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Each unanswered request to the caller is then
-    /// added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
+    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). If the caller has not answered a request, that
+    /// request is added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
         // Tell the peers which stage this node has reached. Even if this node has finished, a peer may still be waiting to hear that.
@@ -386,8 +387,8 @@ impl Ceremony {
         }
     }
 
-    /// Advances two things: generating the keys, and agreeing on the last epoch of the old shares. Once both are complete, starts to draft
-    /// the cluster lock and returns true.
+    /// Continues to generate the keys and to agree on the last epoch of the old shares. Once both tasks are complete, starts to draft the
+    /// cluster lock and returns true.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {

@@ -94,8 +94,8 @@ pub enum Cause {
     /// In a resharing, the dealer distributed a secret other than its old key share.
     #[error("it distributes something else than its old share of validator {0}")]
     OldShare(u32),
-    /// The number of members that complain about a dealer has reached the threshold. So at least one honest member got no valid share from
-    /// that dealer.
+    /// At least `threshold` members have complained about the same dealer. So at least one honest member got no valid share from that
+    /// dealer.
     #[error(
         "so many operators did not get their share of validator {0} from it that not all of them can lie"
     )]
@@ -126,8 +126,8 @@ pub enum Cause {
     /// The operator's node signature does not verify against our lock hash.
     #[error("its node signed another lock")]
     NodeSignature,
-    /// The old key shares have already signed after the epoch that was agreed as their last. Either the ceremony ran past that epoch, or
-    /// too many operators falsely reported a low epoch.
+    /// The operators agreed on a last epoch for the old key shares, but the shares have already signed in a later epoch. Either the
+    /// ceremony ran past the agreed epoch, or too many operators falsely reported a low epoch.
     #[error(
         "the old key shares were to expire after epoch {last}, but have signed up to epoch {signed}: start over"
     )]

@@ -114,8 +114,8 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the last epoch of the old key shares, or `None` if our ledger has already recorded it. Our ledger must record (*promise*)
-    /// this epoch before we sign the new lock.
+    /// Returns the last epoch of the old key shares. Our ledger must record this epoch before we sign the new lock. That record is called a
+    /// *promise*. Returns `None` once the promise is made.
     ///
     /// Only dealers have old shares, so any other node gets `None`.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
@@ -134,15 +134,15 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the failure for old key shares that have already signed after their agreed last epoch. `signed` is the epoch in which they
-    /// signed.
+    /// Returns the failure for a handover that comes too late. The old key shares have already signed in the epoch `signed`, which is after
+    /// their agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
         // The operators agree on the last epoch before the ledger is asked to accept it. So the fallback to 0 is never used.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Call this after a restart. If our ledger has not answered the request for its last signed epoch, repeats that request.
+    /// Asks our ledger again for its last signed epoch, if the earlier request is unanswered. Call this after a restart.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_asked && self.own_signed_epoch.is_none() {
             out.push(Output::AskSignedUpTo);
@@ -150,8 +150,8 @@ impl HandoverAgreement {
     }
 }
 
-/// Hashes the session together with the number of the reporting operator. This ties a report to its sender, whom the endorsed report does
-/// not name.
+/// Hashes the session together with the number of the reporting operator. An endorsed report does not name its sender, so this hash ties
+/// the report to the sender.
 ///
 /// Without this hash, a liar could pass off an honest operator's report as its own. It could send that copy to some peers, and its real
 /// report to the others. The peers would then compute different last epochs.

@@ -88,10 +88,11 @@ pub enum Input {
     /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo). The value is the higher of two epochs: the current epoch,
     /// and the latest epoch in the old shares' ledger.
     SignedUpTo(Epoch),
-    /// The ledger has durably stored the promise. This input answers [`Output::PromiseHandover`](crate::Output::PromiseHandover).
+    /// The ledger has durably stored the last epoch in which the old key shares may sign. This input answers
+    /// [`Output::PromiseHandover`](crate::Output::PromiseHandover).
     HandoverPromised,
-    /// The old shares have already signed after their agreed last epoch, so the ledger refuses that limit. The field is the epoch in which
-    /// the shares signed.
+    /// The ledger refuses the agreed last epoch of the old shares, because they have already signed in a later epoch. The field is that
+    /// later epoch.
     HandoverTooLate(Epoch),
     /// The result is on disk.
     Stored,

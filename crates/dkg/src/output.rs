@@ -89,7 +89,7 @@ pub struct CeremonyResult {
     pub lock: Lock,
     /// The node's share of each validator, in the lock's order.
     pub shares: Vec<SecretKey>,
-    /// The last epoch in which the replaced shares may sign. A resharing with Charon nodes has no such epoch. In that case, all nodes must
-    /// be stopped for two epochs before the new shares are used.
+    /// The last epoch in which the replaced shares may sign. There is no such epoch if Charon nodes take part in the resharing. In that
+    /// case, all nodes must be stopped for two epochs before the new shares are used.
     pub last_old_epoch: Option<Epoch>,
 }

@@ -205,8 +205,8 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. Always resends the current batch. Charon would treat a message from a
-    /// finished batch as new. So the previous batch is resent only if the peer might still be working on that batch.
+    /// Resends the messages that a reconnected peer may have missed. The current batch is always resent. The previous batch is resent only
+    /// if the peer might not have finished it. Otherwise a Charon peer would mistake the old messages for new ones.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -300,8 +300,8 @@ impl Pedersen {
         let Some(share) = plan.share_of(peer) else {
             // The peer is leaving, and has no new share. It sends one empty announcement per validator, in order.
             let has_arrived = announced.empty_count > position;
-            // A Charon node expects the peer's announcement for this validator first, and our deals for the next validator after that. So
-            // wait for the announcement, unless all nodes run Phalanx.
+            // A Charon node must get this announcement before our deals for the next validator. So wait for the announcement, unless all
+            // nodes run Phalanx.
             return has_arrived || plan.is_phalanx_only();
         };
         match self.instances[position].keys() {
@@ -316,8 +316,8 @@ impl Pedersen {
 }
 
 impl ShareKeys {
-    /// Records a peer's announcement of a public key share. A leaving operator has no share, so its `key` is `None`. Such announcements are
-    /// only counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
+    /// Records a peer's announcement of a public key share. A leaving operator has no share, so its `key` is `None`. An announcement
+    /// without a key is only counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
     fn record(&mut self, key: Option<[u8; 48]>, max_keys: usize) {
         let Some(share_key) = key else {
             self.empty_count += 1;

@@ -57,8 +57,7 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decoding is slow. After this node has signed, it is idle. It uses that time to decode signatures from the quorum's members as soon
-    /// as they arrive.
+    /// Decoding is slow, so the node uses its idle time. Once the node has signed, it decodes the quorum's signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -183,8 +182,8 @@ impl Signatures {
                 Err(failure) => culprits.extend(failure.culprits),
             }
         }
-        // The signatures of the quorum determine what every other signer must have sent. So `decode_set` computes each expected signature
-        // and compares the bytes. That is faster than decompressing the received signature.
+        // Every other signer's signature can be computed from the quorum's signatures. `decode_set` does that, and compares the result with
+        // the received bytes. That is faster than decompressing the received signature.
         let quorum_partials = Some(partials.as_slice());
         let other_results: Vec<_> = others
             .into_iter()
@@ -244,8 +243,9 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 /// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails if `set` does not name exactly the validators of
 /// `keys`, or has an invalid point.
 ///
-/// Decompressing points is slow, and `known_partials` can avoid that work. It holds `threshold` signatures by other operators for each
-/// validator. The expected signature is interpolated from these, and its bytes are compared with `set`.
+/// Decompressing points is slow, and `known_partials` can avoid that work. For each validator, `known_partials` holds `threshold`
+/// signatures of other operators. This function interpolates the expected signature from them, and compares its bytes with the bytes in
+/// `set`.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],

@@ -35,10 +35,10 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 pub struct PeerMemory {
     /// The highest signatures seen from each peer.
     pub seen: PeerWatermarks,
-    /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset this time.
+    /// The node has been running and recording its peers' signatures since this time. A short restart does not reset this time.
     pub since: Time,
-    /// For each peer, the time since which its messages have arrived without a gap. Lists only the peers that were still in contact when
-    /// these records were saved.
+    /// Each peer's messages have arrived without a gap since the given time. Lists only the peers that were still in contact when these
+    /// records were saved.
     pub linked: BTreeMap<PeerIndex, Time>,
     /// When these records were saved. They cover nothing later.
     pub until: Time,
@@ -58,11 +58,9 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The timestamp of the recipient's last reply, echoed back by the sender of this query. The echo proves that the sender was running at
-    /// that time.
+    /// A copy of the timestamp in the recipient's last reply. It proves that the sender of this query was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender wants to know the highest signatures that the recipient has seen from it. The sender uses the answer to check its
-    /// ledger.
+    /// Whether the query asks: "What are my highest signatures that you have seen?" The sender uses the answer to check its own ledger.
     pub asks: bool,
 }
 
@@ -71,13 +69,13 @@ pub struct WatermarkQuery {
 pub struct WatermarkReply {
     /// When the peer replied, by the peer's clock. The next query repeats this time.
     pub at: Time,
-    /// The peer's watermarks for the querying node, if the query requested them.
+    /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query asked for them.
     pub seen: Option<Watermarks>,
     /// The replying peer has been running and recording signatures since this time. Older releases do not report this.
     pub since: Option<Time>,
     /// The start of the replying peer's uninterrupted contact with the querying node. Older releases do not report this.
     pub linked_since: Option<Time>,
-    /// The oldest other process of the querying node, if several processes of that node are running.
+    /// Set if the querying node runs as several processes. Names the oldest process, apart from the one that sent the query.
     pub duplicate: Option<InstanceId>,
 }
 
@@ -91,7 +89,7 @@ pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
     /// The highest signatures seen from each peer. Only checked partial signatures count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
-    /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset this time.
+    /// This node has been running and recording its peers' signatures since this time. A short restart does not reset this time.
     recording_since: Time,
     links: Links,
     /// The start time of each peer's current process, as reported by that process.
@@ -102,7 +100,7 @@ pub(crate) struct RollbackCheck {
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// What this node was allowed to sign at the previous call of `poll_clearance_change`.
+    /// What this node was allowed to sign when `poll_clearance_change` last ran.
     previous_clearance: Clearance,
     /// Whether the latest attestation was withheld as a possible surround vote. It could surround an attestation that is missing from the
     /// ledger. That danger ends when the chain justifies a later source epoch.
@@ -137,7 +135,7 @@ impl RollbackCheck {
         }
     }
 
-    /// Restores the record of the peers' signatures that this node saved before it restarted.
+    /// Restores this node's record of the peers' signatures. The record was saved before the restart.
     ///
     /// If the node was down for at most `max_downtime_ns`, its peers resend the missed signatures. The record then counts as having no gap.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
@@ -167,7 +165,7 @@ impl RollbackCheck {
     }
 
     /// Stores two times. `peer_recording_since` is when the peer began to record signatures. `linked_since` is when its unbroken link to
-    /// this node began. The peer has seen everything that we signed after the later of these times.
+    /// this node began. From the later of these two times on, the peer has seen all our signatures.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -239,7 +237,7 @@ impl RollbackCheck {
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
-        // We have heard from the peer without interruption since this time. If the peer is silent, use `now`.
+        // `linked_since` is the start of our uninterrupted contact with the peer. If the peer is silent, use `now`.
         let linked_since = self.links.since(to, now).unwrap_or(now);
         let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
@@ -254,8 +252,8 @@ impl RollbackCheck {
 
     /// Returns the periodic query for a peer.
     ///
-    /// `echo` repeats the timestamp of the peer's last reply, so the peer can detect two processes of this node running at once. `asks` is
-    /// true until the peer has reported what it saw us sign.
+    /// The query's `echo` field repeats the timestamp of the peer's last reply. This lets the peer detect that our node is running twice.
+    /// The `asks` field is true until the peer has reported what it saw us sign.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -312,8 +310,8 @@ impl RollbackCheck {
         Ok(())
     }
 
-    /// Returns why attestations of `epoch` must not be signed, or `None` if they may be. [`Reason::LedgerUnwitnessed`] means that they
-    /// could conflict with a signature that the ledger has lost.
+    /// Returns why the node must not sign attestations of `epoch`, or `None` if it may sign. [`Reason::LedgerUnwitnessed`] means that an
+    /// attestation could conflict with a signature that the ledger has lost.
     pub(crate) fn withholding_reason(&self, epoch: Epoch) -> Option<Reason> {
         if self.own_duplicates.forbids_signing() {
             return Some(Reason::RunTwice);

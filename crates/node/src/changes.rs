@@ -101,7 +101,7 @@ pub(crate) fn tasks(
 async fn follow_suggestions(recovery: Arc<RecoveryProtocol>) {
     let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
-        // After an error, the board is read from the disk again. So a statement that could not be stored is dropped, and never reaches a
+        // After an error, the board is read from the disk again. This drops any unsaved statement, so such a statement never reaches a
         // peer.
         let Err(error) = run(&recovery, &mut report).await;
         report.log_failure(&error.to_string());
@@ -152,8 +152,8 @@ struct Changes<'a> {
 }
 
 impl Changes<'_> {
-    /// Starts the actions that are due. Holds the board's file lock meanwhile. So an operator can decline a change before its action
-    /// starts, but is refused afterwards.
+    /// Starts the actions that are due, while holding the board's file lock. The lock ensures that an operator can decline a change only
+    /// before the change's action starts.
     fn start_due_actions(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
         // Taking the file lock would create the directory of suggestions. So skip the lock if there have been no suggestions.

@@ -300,7 +300,7 @@ impl Keeper {
     fn decrypt_in_background(&self, keystores: Keystores) {
         let sender = self.decryption.clone();
         let decrypt = move || {
-            // `uses` and `reports` are incremented only to wake the node, which watches `progress`.
+            // The node watches `progress`. The counters `uses` and `reports` are incremented only to wake the node.
             let notify_of_usable_shares = || sender.send_modify(|progress| progress.uses += 1);
             let notify_of_log_line = || sender.send_modify(|progress| progress.reports += 1);
             let has_any_share = keystores.decrypt(notify_of_usable_shares, notify_of_log_line);
@@ -358,8 +358,8 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // The keeper cannot know whether a peer holds a parcel. Assume that a peer does. This gives the longest list of allowed recovery
-        // keys, so no valid request is refused.
+        // The keeper cannot know whether a peer holds a parcel. Assuming `true` gives the longest list of allowed recovery keys, so no
+        // valid request is refused.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -417,7 +417,8 @@ impl Keeper {
 
 /// Reads the keystores. Fails if the ledger is missing and must not be created.
 ///
-/// The first start in a Charon directory writes a marker that permits creating the ledger, unless `is_trial` is set.
+/// At the first start in a Charon directory, this function writes a marker file. The marker permits creating the ledger. No marker is
+/// written if `is_trial` is set.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],

@@ -106,7 +106,7 @@ impl KeyManager {
         Ok(keystores.len())
     }
 
-    /// Sends one import request, and fails unless the client has imported every keystore or already had it.
+    /// Sends one import request. Succeeds only if the client reports every keystore as imported or as a duplicate.
     async fn import_batch(&self, keystores: &[String], passwords: &[Passphrase]) -> Result<(), Error> {
         let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
         let answer = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;

@@ -29,7 +29,7 @@ pub enum Error {
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
-        /// The genesis validators root of the history that does not match the earlier histories.
+        /// The genesis validators root of the first history from a different network.
         other: Root,
     },
     /// The interchange file is of another network.

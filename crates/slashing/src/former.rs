@@ -47,7 +47,7 @@ impl FormerSignatures {
         match what {
             Signable::Attestation { source, target } => {
                 // A higher target rules out a double vote. Every old attestation has a source of at most `first_source`. So a new
-                // attestation cannot surround an old one if its source is at least `first_source`.
+                // attestation with at least that source cannot surround an old one.
                 target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),

@@ -1,8 +1,8 @@
 //! One validator's records and the rules over them (EIP-3076, "conditions").
 //!
 //! The newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] proposals are kept in full. Pruning a record raises the *floor*.
-//! Every new message below the floor is refused. Compared with any pruned attestation, an attestation above the floor has a higher target,
-//! and an equal or higher source. So the two cannot form a double vote or a surround vote, and pruning is safe.
+//! Every new message below the floor is refused. An attestation above the floor has a higher target than any pruned attestation, and an
+//! equal or higher source. So the two cannot form a double vote or a surround vote, and pruning is safe.
 
 use eth::{Epoch, Root, Slot};
 

@@ -317,7 +317,7 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which peers have seen a signature that the ledger lacks.
+    /// Finds signatures that peers have seen but the ledger lacks. Returns the affected validators.
     ///
     /// Unlike [`behind`](Ledger::behind), this method ignores the records of the current process. Those records could be higher than the
     /// missing signature, and would then hide it.
@@ -377,8 +377,8 @@ impl<S: Store> Ledger<S> {
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // Check the time limits before the history. The history alone would allow any recorded message to be signed again, even an imported
-        // message beyond those limits.
+        // Check the time limits before the history. The history allows a recorded message to be signed again. But an imported message can
+        // be on record and still lie beyond the time limits.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -415,7 +415,8 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether this process permitted `message` although another process might have signed the same target epoch or slot.
+/// Whether `message` may conflict with a signature of another process. Returns true if this process permitted `message`, and the other
+/// process may have signed the same target epoch or slot.
 ///
 /// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the other process's watermark, as the peers
 /// report it.

@@ -96,7 +96,8 @@ impl Watermark {
     }
 
     /// Whether `what` could conflict with an already signed message. A block could conflict if its slot is at or below this watermark. An
-    /// attestation could conflict if its target is at or below this watermark's target, or its source is below this watermark's source.
+    /// attestation could conflict if its target is at or below the watermark's target. It could also conflict if its source is below the
+    /// watermark's source.
     pub fn conflicts_with(&self, what: Signable) -> bool {
         let is_source_earlier = match what {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),

@@ -54,7 +54,8 @@ impl ChainFile {
     /// and from this file. Returns `None` if neither has the chain.
     ///
     /// If the file and the table have different genesis validators roots, the file describes a test chain and is used unchanged. Only an
-    /// operator writes such a file. If the roots match, the file can only add later forks, and is ignored if it contradicts the table.
+    /// operator writes such a file. If the roots match, the file may only add later forks. If such a file contradicts the table, the file
+    /// is ignored.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or belongs to another network.
@@ -115,7 +116,7 @@ impl ChainFile {
     /// is signed.
     ///
     /// # Errors
-    /// The file cannot be written. This failure is not an error if the constants are built in or already stored.
+    /// The file cannot be written, and the constants are neither built in nor already stored.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };

@@ -17,8 +17,8 @@ use eth::{Root, SignatureBytes};
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
 
-/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. Some changes need the
-/// operator's partial signatures. The file holds them until enough operators have approved.
+/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. If the change needs
+/// the operator's partial signatures, the file also holds these signatures until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
 /// The name suffix of a marker file. The marker shows that this node has carried out a suggestion.
@@ -105,8 +105,8 @@ impl StoredBoard {
         read_result
     }
 
-    /// Loads the marker files in `file_names` into the board. A marker records that a suggestion was approved by the operator or carried
-    /// out by the node.
+    /// Loads the marker files in `file_names` into the board. Each marker means either that the operator has approved a suggestion, or that
+    /// the node has carried one out.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
@@ -199,8 +199,8 @@ impl StoredBoard {
         self.store(approval)
     }
 
-    /// Reads the operator's partial signatures for a suggestion. They were made when the operator approved it. They stay in the consent
-    /// file until enough operators have approved.
+    /// Reads the partial signatures that the operator made when approving a suggestion. The signatures stay in the consent file until
+    /// enough operators have approved.
     ///
     /// # Errors
     /// The consent file is missing or damaged.
@@ -244,8 +244,8 @@ impl StoredBoard {
             }
             // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Delete a file at once if its suggestion has just expired, or if it is a useless consent. Keep other files until the maximum
-            // age. Their statements may have been refused only for being dated in the future.
+            // Delete a useless consent file at once, and also the files of a suggestion that has just expired. Keep other files until the
+            // maximum age. The board may have refused their statements only because of a date in the future.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -315,8 +315,8 @@ fn exceeds_max_age(path: &Path, now: u64) -> bool {
 
 /// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. Returns true when in doubt.
 ///
-/// Some file systems ignore case or normalise Unicode. So this returns true if the name contains `consent.json` (ignoring case), or is not
-/// ASCII.
+/// Some file systems ignore case or normalise Unicode. So every non-ASCII name counts as a match, as does every name that contains
+/// `consent.json` in upper or lower case.
 pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }
@@ -346,7 +346,7 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds an unexpired suggestion that needs a ceremony. The suggestion's ID must be `approved_id`.
+/// Whether the file holds the suggestion `approved_id`, and that suggestion is unexpired and needs a ceremony.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
     let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };

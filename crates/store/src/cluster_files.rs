@@ -54,8 +54,8 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The marker that records the lock as verified. Write it only after the builder registrations are verified too. `None` if the marker
-    /// already exists, or if verification is skipped.
+    /// The marker which says that the lock has been verified. Write it only after the builder registrations are verified too. `None` if the
+    /// marker already exists, or if verification is skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 

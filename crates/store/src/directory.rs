@@ -31,7 +31,7 @@ pub struct WriteOptions<'a> {
     pub protection: Protection,
     /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,
-    /// Called with `(written, total)` after each node is written. Returns whether to continue.
+    /// Called with `(written, total)` after writing each node's directory. Returns whether to continue.
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
 }
 
@@ -264,8 +264,8 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // In a container, every run has the same process ID. So a killed run may have left a draft with this name.
     let _ = fs::remove_file(&draft);
-    // Keep the old file's owner only if that user also owns the directory. Otherwise, in a shared directory, any user could create the file
-    // in advance. That user would then own the new content.
+    // In a shared directory, any user could create the file in advance, in order to own the new content. So keep the old file's owner only
+    // if that user also owns the directory.
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
@@ -309,8 +309,8 @@ pub fn give_to_owner_of_parent(path: &Path) {
     }
 }
 
-/// Overwrites a file in place after a rename has failed. The file keeps its permissions. This applies only if the file is a mount point or
-/// its directory is read-only. In any other case, returns `cause`.
+/// Overwrites a file in place after a rename has failed. Does so only if the file is a mount point or its directory is read-only.
+/// Otherwise, returns the rename's error, `cause`. The file keeps its permissions.
 pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     let is_rename_impossible =

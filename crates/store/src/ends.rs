@@ -43,7 +43,8 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
-    // The archive holds former locks and abandoned ceremonies. Only the directory of a ceremony contains a file with the suggestion's ID.
+    // The archive has directories for former locks and for abandoned ceremonies. Only ceremonies have a file with a suggestion ID, so skip
+    // directories without that file.
     let with_id = |directory: PathBuf| {
         let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);
@@ -63,8 +64,8 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds the `ENDS` file for the new data directory. This file holds the proofs that locks were replaced, which are copied from
-/// `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old lock.
+/// Builds the `ENDS` file for the new data directory. This file holds the proofs that cluster locks were replaced. The proofs are copied
+/// from `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // Ignore a read error: the new key shares must be stored regardless.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());

@@ -220,8 +220,8 @@ impl ExitStore {
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory for notes about dropped exits. These marker files are always stored with the partial exits (`names::EXITS`),
-    /// even if `self` stores complete exits.
+    /// Returns the directory for notes about dropped exits. The notes are always in the directory of partial exits (`names::EXITS`), even
+    /// if `self` is the store for complete exits.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }
@@ -257,8 +257,8 @@ impl ExitStore {
     }
 }
 
-/// Copies the fully signed exits and the cancellations of exits into the new data directory after a cluster change. Partial exits were
-/// signed with the old key shares, so they are not copied.
+/// Copies exits into the new data directory after a cluster change. The copy includes fully signed exits and cancellations. Partial exits
+/// were signed with the old key shares, so they are not copied.
 ///
 /// # Errors
 /// An old file cannot be opened, or a new one cannot be written.

@@ -220,8 +220,8 @@ pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     )
 }
 
-/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must have a valid signature. Its timestamp must
-/// be later than that of the lock's registration, and no later than `time`.
+/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must have a valid signature. It must also be
+/// newer than the registration in the cluster lock, and must not be dated after `time`.
 pub fn effective(
     lock: &Lock,
     keys: &KeyTable,

@@ -141,9 +141,9 @@ impl Format {
         // Undo what mail programs do: they wrap long lines, and put `>` before quoted lines.
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
-        // Pasted text often lacks its closing braces, and some content may be missing too. Add the braces only to a signed document, where
-        // missing content makes the signature invalid. In an unsigned document, such as a signing history, nothing would reveal the missing
-        // entries.
+        // Pasted text often lacks its closing braces, and some content may be missing too. In a signed document, an invalid signature
+        // reveals such a loss. In an unsigned document, such as a signing history, nothing would reveal it. So add the braces only to a
+        // signed document.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {
@@ -180,8 +180,8 @@ impl Format {
             return if found.len() > before { Some(()) } else { None };
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        // Unwrap `data`, `exit` or `signed_exit_message`. An EIP-3076 signing history has a `data` field of its own. So in a history,
-        // `data` counts as a wrapper only if there is no other field.
+        // Unwrap `data`, `exit` or `signed_exit_message`. An EIP-3076 signing history has its own `data` field, which is not a wrapper. So
+        // when reading a history, unwrap `data` only if it is the sole field.
         let is_bare_history = self == Format::HISTORY && fields.len() != 1;
         let wrapped = if is_bare_history { None } else { fields.get("data") };
         match wrapped.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
@@ -194,7 +194,7 @@ impl Format {
     /// Turns an error of the JSON parser into a message for the user.
     fn describe_problem(self, file: &[u8], parser_error: &str) -> String {
         if Format::of(file) != Some(self) {
-            // If the file has another known format, the message names that format.
+            // Only `self` is expected here. If the file has another known format, `Format::mistaken` returns a message that names it.
             let expected_formats = [self];
             if let Some(message) = Format::mistaken(file, &expected_formats) {
                 return message;

@@ -35,8 +35,8 @@ pub struct LedgerControl {
     pub clock: Option<EpochClock>,
     /// Whether the operator confirms that the node is not running on any machine.
     ///
-    /// Without this confirmation, only a running node may store the key shares' last epoch. The ledger file could be a copy, and writing to
-    /// a copy would not stop the real node from signing.
+    /// The ledger file could be a copy, and writing to a copy would not stop the real node from signing. So without this confirmation, the
+    /// last epoch of the key shares is stored only through a running node.
     pub is_node_stopped: bool,
 }
 
@@ -79,7 +79,7 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that the ledger has no last epoch for its key shares. An earlier ceremony may have set one. A missing ledger passes the
+    /// Checks that no earlier ceremony has written a last signing epoch for the key shares into the ledger. A missing ledger passes the
     /// check.
     ///
     /// If the key shares have a last epoch, their cluster lock is outdated. A new change must not start from an outdated lock.
@@ -140,8 +140,8 @@ impl LedgerControl {
         let is_unsafe_on_copy = match command {
             // A copy lacks later signatures.
             Command::SignedUpTo => true,
-            // Writing a new promise into a copy would not stop the node from signing. But a stored promise for the same or an earlier epoch
-            // already binds the node.
+            // A new promise in a copy of the ledger would not stop the node from signing. So the command is safe only if the ledger already
+            // holds a promise for the same or an earlier epoch.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);

@@ -153,12 +153,12 @@ pub struct ImportOutcome {
 /// Imports a signing history, and creates the ledger if it is missing. The history must name each validator by its public key, not by the
 /// key of a share.
 ///
-/// A crash must not leave a ledger that has a validator but lacks its history. So the history of new validators is first written to a file,
-/// the *declaration*. The declaration is imported once it covers all new validators. Until then, a validator's history is imported only if
-/// the ledger already has that validator.
+/// After a crash, no validator may be in the ledger without its signing history. So the history of new validators is first written to a
+/// file, the *declaration*. The declaration is imported once it covers all new validators. Until then, a validator's history is imported
+/// only if the ledger already has that validator.
 ///
 /// # Errors
-/// The history is for another network or has an epoch or slot out of range, or a file cannot be used.
+/// The history is for another network, an epoch or slot is out of range, or a file cannot be used.
 pub fn import(
     data: &DataDirectory,
     owner: &Owner,
@@ -222,8 +222,8 @@ fn write_declaration(
     Ok(still_without_history)
 }
 
-/// Reads the history files that await import. An import renames its file to mark it as used, so this function skips any file that cannot be
-/// renamed. Such a file would stay in place and become outdated. A lost ledger would then be rebuilt from it.
+/// Reads the history files that await import. Skips any file that cannot be renamed, because an import marks a file as used by renaming it.
+/// An unmarked file would become outdated, and a lost ledger would then be rebuilt from that outdated history.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -267,8 +267,8 @@ fn import_for_known_validators(
 
 /// Merges all signing history files that await import. Returns the path of one of those files, and the merged history.
 ///
-/// Exception: if one file is an empty history, only that file is returned. An empty history means: any validator not yet in the ledger has
-/// never signed.
+/// Exception: if one file is an empty history, only that file is returned. An empty history declares that all validators unknown to the
+/// ledger have never signed.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -376,7 +376,7 @@ fn open_and_import_declared(
     for declaration in &declarations {
         let imported = with_ledger_path(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
-        // If the file cannot be marked as imported, every start imports it again. Do not log these repeated imports.
+        // If the file cannot be marked as imported, the node imports it again at every start. Do not log these repeated imports.
         if declaration.can_be_marked_imported() {
             let file = declaration.path.display();
             let validators = imported.validators.len();
@@ -409,8 +409,8 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 
 /// Returns the first validator that has no signing history in the `declared` files.
 ///
-/// A file counts only if it can be renamed to mark it as imported. Without the rename, a lost ledger would be rebuilt from the outdated
-/// file.
+/// After the import, a file is renamed. Otherwise a lost ledger would be rebuilt from that outdated file. So files that cannot be renamed
+/// do not count.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {

@@ -58,8 +58,8 @@ pub struct NextLock {
     pub last_epoch: Option<Epoch>,
 }
 
-/// Moves a node from its present cluster lock to the next. One directory stores all progress. The next lock stays in that directory until
-/// the node restarts with the new lock.
+/// Moves a node from its present cluster lock to the next lock. All progress is stored in one directory. The next lock waits there until
+/// the node restarts and switches to it.
 #[derive(Clone, Debug)]
 pub struct LockRotation {
     directory: PathBuf,
@@ -183,7 +183,7 @@ impl LockRotation {
         Err(Error::Setting { flag: "--data-dir", why })
     }
 
-    /// Notes that the ceremony of a suggestion begins.
+    /// Records on disk that the ceremony for suggestion `id` is starting.
     ///
     /// # Errors
     /// The files cannot be written.
@@ -273,8 +273,8 @@ impl LockRotation {
         Ok(kept)
     }
 
-    /// Restores the next lock from the archive. It was archived because the key shares of `present` seemed to have been replaced. Call this
-    /// when the operator declares that they were not replaced after all. Returns whether a lock was restored.
+    /// Restores the next lock from the archive. The node archives that lock when the key shares of `present` seem to have been replaced.
+    /// Call this when the operator declares that those shares are still current. Returns whether a lock was restored.
     ///
     /// The archived lock adds validators. The archive may hold this node's only copy of their key shares.
     ///
@@ -356,8 +356,8 @@ pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
     fs::read_to_string(data.path(names::LEFT)).ok()?.parse().ok()
 }
 
-/// Reads the last epoch of the old key shares from the signing history that a ceremony has written. Returns `None` if the old shares stay
-/// valid.
+/// Returns the last epoch in which the old key shares may sign. `history` is the signing history that a ceremony has written. Returns
+/// `None` if the old shares stay valid.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -369,8 +369,8 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// A marker file that exists until a process first uses the node's new key shares. The file also records the epoch after which these shares
-/// may sign.
+/// A file that marks the node's new key shares as unused. It is deleted when a process first uses them. The file also records the epoch
+/// after which these shares may sign.
 #[derive(Clone, Debug)]
 pub struct UnusedSharesMarker(PathBuf);
 
@@ -386,8 +386,7 @@ impl UnusedSharesMarker {
         UnusedSharesMarker(data.path(names::FIRST_EPOCH))
     }
 
-    /// Writes the marker file. The file means that no process has used this lock's key shares yet. These shares take over after
-    /// `last_old_epoch`.
+    /// Writes the file that marks a new lock's key shares as never used. The new shares replace the old ones after `last_old_epoch`.
     ///
     /// # Errors
     /// The file cannot be written.

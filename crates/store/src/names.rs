@@ -181,8 +181,8 @@ table! {
 /// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory of the deposits that still have to be made. It exists only after some deposits have been made, because submitting the
-/// original files would then repeat those deposits.
+/// The directory of the deposits that still have to be made. Once some deposits have been made, submitting the original files would repeat
+/// them. This directory is created only if the original files cannot be used.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -190,8 +190,8 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 /// The working directory of `phalanx up`, used until the keys are made.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// The first operator's saved state while the others join a new cluster. The first operator starts the cluster and invites the others. The
-/// file holds the invitations and the first operator's confirmations.
+/// The saved state of the *first operator*, who starts a new cluster and invites the others. While they join, this file holds the
+/// invitations and the first operator's confirmations.
 pub const FIRST_OPERATOR: &str = "first.json";
 
 /// The state that an invited operator saves while joining a new cluster. The file holds what the operator has learned and confirmed about
@@ -248,7 +248,8 @@ pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 /// The path of a running node's control socket is the ledger's path with this suffix.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
-/// If the lock's directory is read-only, a declared signing history is stored at the ledger's path with this suffix.
+/// The ledger's path plus this suffix names a file for a declared signing history. That file is used if the cluster lock's directory is
+/// read-only.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
 /// The file of a declared signing history gets this suffix after its import into the ledger.

@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
 }
 
 impl ParcelStore {
-    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so the operator who made the parcel sends it again.
+    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so its owner sends it again.
     pub fn open(data: &DataDirectory) -> ParcelStore {
         let directory = data.path(names::PARCELS);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -60,8 +60,7 @@ impl ParcelStore {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
 
-    /// Reads the parcel of `node` for this lock. If the file is unreadable, the store forgets the parcel, so that its operator sends it
-    /// again.
+    /// Reads the parcel of `node` for this lock. If the file is unreadable, the store forgets the parcel, so that `node` sends a new copy.
     pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
         let (path, _) =
             self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;

@@ -40,8 +40,8 @@ struct Content {
     /// releases.
     #[serde(default)]
     until_ns: i64,
-    /// The start of each peer's current link to this node. Since then, the peer's messages have arrived without a gap. Earlier releases
-    /// lack this field.
+    /// The time at which each peer's current link to this node began. Since then, the peer's messages have arrived without a gap. Earlier
+    /// releases lack this field.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }

@@ -25,7 +25,7 @@ pub struct Row {
 /// Where a file lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// At the path that a command-line flag gives, by default beside the cluster lock.
+    /// A command-line flag sets the path. By default, the file lies beside the cluster lock.
     Flag,
     /// Beside the cluster lock, whose directory may be read-only.
     Lock,
@@ -55,7 +55,7 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. A variant's field says since which version the backup format includes the file.
+/// What a backup and a restore do with a file. The number in a variant is the first version of the backup format that includes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.

@@ -1,7 +1,7 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! A peer sends its selection proofs once an epoch, and might not resend them after our restart. Without stored proofs, this node would not
-//! know until the next epoch which validators aggregate.
+//! A peer sends its selection proofs once an epoch, and might not resend them after our restart. Without stored proofs, this node would
+//! have to wait for the next epoch to learn which validators are aggregators.
 //!
 //! Losing a file costs at most one epoch of aggregation, so the node never waits for these writes. The engine verifies stored proofs just
 //! like proofs from peers.
@@ -144,7 +144,7 @@ fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
         if !open_files.contains_key(&name) {
             let Some(file_and_size) = open_for_append(directory, &name) else { continue };
             open_files.insert(name.clone(), file_and_size);
-            // Delete the files of past epochs. Doing this only after opening a file avoids a directory scan for every line.
+            // Delete the files of past epochs. This needs a directory scan, so do it only when a file is opened, not for every line.
             let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < current_epoch);
             for path in files(directory).iter().filter(|path| is_past(path)) {
                 let _ = fs::remove_file(path);

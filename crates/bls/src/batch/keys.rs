@@ -1,8 +1,8 @@
 //! Decodes many public keys at once.
 //!
 //! The subgroup check is the slowest part of decoding a point. For many points, it is enough to check the sums of 64 random subsets.
-//! Suppose one point is outside the subgroup. Each subset includes that point with probability one half. The subset's sum must fail the
-//! check either with that point or without it. So all 64 checks miss the point with probability at most 2⁻⁶⁴.
+//! Suppose one point is outside the subgroup. Each subset includes that point with probability one half. A subset's sum cannot pass the
+//! check both with and without that point. So all 64 checks miss the point with probability at most 2⁻⁶⁴.
 
 use blst::{BLST_ERROR, MultiPoint, blst_p1_affine, min_pk};
 

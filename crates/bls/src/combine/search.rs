@@ -28,16 +28,16 @@ impl Combination<'_> {
     /// Finds the invalid partial signatures in each of the `failed` tasks. Then combines the task's valid partial signatures, if there are
     /// enough.
     pub(super) fn search(&mut self, failed: &[usize]) {
-        // Verify each share's signatures in one batch. If the batch passes, they all count as *good*. If it fails, they all become
-        // *suspects*, although some of them may be valid.
+        // Verify the partial signatures in one batch per key share. If a batch passes, its signatures count as *good*. If a batch fails,
+        // its signatures become *suspects*, although some may be valid.
         self.verify_share_by_share(failed);
 
         // Some tasks have too few good signatures to reach the threshold. Verify the suspects of those tasks.
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 
-        // If a task has a combined signature, its good partial signatures determine all the others by interpolation. So compare each
-        // suspect partial signature with its interpolated value. That is cheaper than a pairing.
+        // A task with a combined signature has enough good partial signatures to interpolate all the others. So compare each suspect
+        // partial signature with its interpolated value. That is cheaper than a pairing.
         let mut unsettled = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];
@@ -71,10 +71,10 @@ impl Combination<'_> {
         }
     }
 
-    /// Groups the tasks' untested partial signatures by share.
+    /// Groups the untested partial signatures of `tasks` by key share.
     ///
-    /// A group takes at most one signature from each task, but a share may have several signatures in one task. So the map's key is the
-    /// share and a group number. Group 0 has the share's first signature of each task, group 1 has the second, and so on.
+    /// A group takes at most one signature from each task. If a task has several signatures by the same share, they go into separate
+    /// groups. The number in the map's key tells those groups apart.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {

@@ -92,8 +92,8 @@ pub struct Disk {
     pub parcels: Vec<Label>,
     /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
     pub has_parcel_at_peer: bool,
-    /// The pending exits that the present key shares have signed, but the next lock's shares have not. The node signs these exits again,
-    /// unless the next lock lowers the threshold.
+    /// The pending exits that are signed with the present key shares, but not yet with the next lock's shares. The node signs these exits
+    /// again, unless the next lock lowers the threshold.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The brake's files, or `None` if one of them cannot be read.
     pub brake: Option<StoredBrake>,

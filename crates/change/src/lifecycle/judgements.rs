@@ -1,6 +1,6 @@
-//! A node draws three conclusions from the cluster locks of its peers. It decides whether restored key shares are still valid
-//! (docs/protocol/rollback-check.md). It also decides when former shares may be deleted, and when a peer's different lock is a problem
-//! (docs/protocol/changes.md).
+//! A node uses its peers' cluster locks to answer three questions. Are restored key shares still valid? When may former shares be deleted?
+//! When is a peer's different lock a problem? See docs/protocol/rollback-check.md for the first question, and docs/protocol/changes.md for
+//! the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +14,8 @@ pub const CONFIRMATION_S: u64 = 86_400;
 /// shares.
 pub const KEPT_EPOCHS: u64 = 256;
 
-/// The number of slots for which two nodes may use different cluster locks without a warning. Nodes do not restart at the same moment, and
-/// reports take time.
+/// Two nodes may use different cluster locks for this many slots before a warning is given. The delay is needed because nodes restart at
+/// different moments, and their reports take time to arrive.
 const RESTART_SLOTS: u64 = 2;
 
 /// The lock that a peer reports, compared with this node's lock.
@@ -28,7 +28,7 @@ pub enum PeerLock {
     Same,
     /// A different lock, which may have the same key shares and differ only in its validators.
     Other,
-    /// A lock with key shares that this node has had before. The peer is behind.
+    /// The peer is behind. Its lock still has key shares that this node no longer uses.
     FormerShares,
     /// The peer's lock has key shares that this node has never had. They may have replaced this node's shares.
     OtherShares,
@@ -70,12 +70,12 @@ impl Comparison {
     }
 }
 
-/// Whether the key shares of a restored node are still in use, or the cluster has replaced them. The doppelganger check alone cannot tell,
-/// because the nodes with newer shares might be offline.
+/// Whether the cluster still uses the key shares of a restored node. Nodes with newer shares might be offline, so the doppelganger check
+/// alone cannot answer this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// The cluster still uses these key shares. Either this node's operator has confirmed the shares, or all other operators have. Another
-    /// operator confirms them by running this lock without knowing a last epoch for the shares.
+    /// The cluster still uses these key shares. Either this node's operator or all peers have confirmed that. A peer confirms it if the
+    /// peer runs the same lock and its own shares have no expiry epoch.
     ///
     /// In any other state, an epoch without attestations proves nothing: nodes with newer shares might just be offline.
     Confirmed,
@@ -86,8 +86,8 @@ pub enum RestoredShares {
 }
 
 impl RestoredShares {
-    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` tells which lock each other operator
-    /// runs. `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
+    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` tells which lock each peer runs.
+    /// `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
     ///
     /// The shares count as current if the operator has confirmed them, or if all peers run this node's lock. A threshold of peers is not
     /// enough, because a group of outdated nodes could be cut off from the rest.
@@ -150,8 +150,8 @@ pub enum Lack {
 /// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Keep the old key shares. Some operators have yet to prove that their new shares can sign and have a backup. Maps each missing proof
-    /// to the operators that lack it.
+    /// Keep the old key shares. Some operators have not yet proved that their new shares work and are backed up. For each missing proof,
+    /// the map lists the operators that owe it.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
     /// Keep the old shares until this epoch begins.
     WaitUntil(Epoch),
@@ -160,8 +160,8 @@ pub enum Retention {
 }
 
 impl Holder {
-    /// Before the old key shares can be deleted, this holder needs the present lock, a backup, and the ability to sign. Returns the first
-    /// of these that is missing.
+    /// Returns the first thing that this holder still lacks: the present lock, a backup, or the ability to sign. The holder needs all three
+    /// before the old key shares can be deleted.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);

@@ -11,8 +11,8 @@ use crate::node_state::Phase;
 
 /// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
 ///
-/// A ceremony schedules the old shares to expire [`dkg::NOTICE_EPOCHS`] epochs later. It normally finishes within seconds. So the warning
-/// comes when a ceremony has taken about two epochs.
+/// A ceremony gives the old shares [`dkg::NOTICE_EPOCHS`] more epochs. So the warning comes about two epochs into the ceremony. A normal
+/// ceremony takes only seconds.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
 /// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
@@ -114,8 +114,8 @@ impl SharesState {
     /// Decides whether the peers contradict this node's key shares. The shares count as contradicted if more than f peers announce the hash
     /// of unknown shares.
     ///
-    /// Call this only if the node's shares have no known last epoch. If they have one, the node must keep signing through that epoch, even
-    /// if its peers already announce the new shares.
+    /// Do not call this if the node knows the last epoch of its shares. The node must keep signing through that epoch, even if its peers
+    /// already announce the new shares.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();

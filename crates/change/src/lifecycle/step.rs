@@ -16,8 +16,8 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether newer key shares might have replaced the restored ones. If so, an epoch without attestations proves nothing, because the
-    /// nodes with the newer shares might just be offline. The doppelganger check then does not count such epochs.
+    /// Whether the key shares restored from a backup might be outdated. If so, nodes with newer shares might exist and just be offline. An
+    /// epoch without attestations then proves nothing, so the doppelganger check does not count it.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -90,8 +90,8 @@ pub struct Findings {
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
-    /// Whether the pending exits are dropped at the switch. They are dropped if the new threshold is lower. Signing them again with the new
-    /// shares would let fewer operators complete them than before.
+    /// Whether the switch to the new lock drops the pending exits. That happens if the new threshold is lower. If the node signed these
+    /// exits again with its new shares, a smaller group of operators could complete them.
     pub loses_exits: bool,
 }
 

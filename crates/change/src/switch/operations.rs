@@ -15,7 +15,7 @@ pub struct Plan {
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the operators have proved with their reports that another change has replaced the present key shares.
+    /// Whether another change has replaced the present key shares. The operators' reports must prove this.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
@@ -31,8 +31,8 @@ pub enum Operation {
     /// Before the switch, the node re-signs each pending exit with its new shares. Keep a re-signed exit only if `are_carried` is true and
     /// the original is still pending.
     SelectExits {
-        /// Whether pending exits are carried over to the new key shares. A lower threshold would let fewer operators complete those exits,
-        /// so this is false if the change lowers the threshold.
+        /// Whether pending exits are carried over to the new key shares. False if the change lowers the threshold, because fewer operators
+        /// would then be enough to complete those exits.
         are_carried: bool,
     },
     /// Record on disk that the switch must be finished before the node runs.
@@ -41,10 +41,10 @@ pub enum Operation {
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks. For each lock, the file holds any
-    /// reports that the lock was replaced.
+    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks, with the operators' reports of each
+    /// replacement.
     StoreReplacementProofs {
-        /// Whether the node signs its own report that the lock was replaced, and adds the report to the file.
+        /// Whether the node adds its own signed report to the file. The report says that the lock was replaced.
         add_own_report: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
@@ -62,8 +62,8 @@ pub enum Operation {
     /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
     /// ledger if necessary.
     DeclareHistory,
-    /// Carry the node's notes about its peers over to the next lock. The peers' watermarks are stored under the peers' new positions, and
-    /// the new peer addresses are moved into place. The old lock's suggestions are deleted.
+    /// Transfer the node's data about its peers to the next lock. The peers' watermarks are stored under the peers' new positions, and the
+    /// new peer addresses are moved into place. The old lock's suggestions are deleted.
     CarryOverFiles,
     /// Replace the present cluster lock with the next one.
     ReplaceLock,
@@ -92,8 +92,8 @@ impl Plan {
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // Add our own report that the old lock was replaced, because we may have crashed before signing that report. A recovery can skip
-        // locks, so add no report after a recovery.
+        // We may have crashed before reporting that the old lock was replaced, so add our signed report now. Do not add it after a
+        // recovery, because a recovery can skip locks.
         let add_own_report = !self.is_recovered;
         operations.push(StoreReplacementProofs { add_own_report });
         // No other copy of the new keystores exists. So move them all into place first, and only then archive the old keystores.

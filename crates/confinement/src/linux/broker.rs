@@ -202,8 +202,8 @@ fn rights_to_open(flags: OFlags) -> &'static [Right] {
     }
 }
 
-/// Opens a file in non-blocking mode. Otherwise a named pipe could stall the broker until someone opens its other end. Then sets the flags
-/// that the request asked for.
+/// Opens a file in non-blocking mode, and then sets the requested flags. In blocking mode, a named pipe could stall the broker until
+/// someone opens the pipe's other end.
 fn open(path: &Path, flags: OFlags, mode: u32) -> Result<OwnedFd, Errno> {
     let broker_flags = OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK;
     let file = fs::open(path, flags | broker_flags, Mode::from_raw_mode(mode & FILE_MODES))?;

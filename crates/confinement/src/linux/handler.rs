@@ -209,8 +209,8 @@ fn changed_signal_mask(before: u64, how: c_int, given: Option<u64>) -> u64 {
     wanted & !sigsys_bit
 }
 
-/// Marks the system call as refused, by setting its bit in `REFUSED`. If the call's number exceeds the size of that bit set, it wraps
-/// around.
+/// Marks the system call as refused, by setting its bit in `REFUSED`. If `REFUSED` has too few bits for the call's number, the bit index
+/// wraps around.
 fn record_refusal(call: c_long) {
     let number = call as usize % (64 * REFUSED.len());
     REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);

@@ -36,8 +36,9 @@ const DRAFT: &str = ".converting";
 /// of steps.
 ///
 /// # Errors
-/// A keystore cannot be opened, or the disk fails. Also refuses links, a validator client's layout, and a directory that contains the new
-/// passphrase's file. The conversion is atomic: an error never leaves a mix of old and new keystores in use.
+/// A keystore cannot be opened, or the disk fails. The conversion also fails if a keystore is a symbolic link, or if the directory has the
+/// layout of a validator client. The file with the new passphrase must not be inside the directory. The conversion is atomic: an error
+/// never leaves a mix of old and new keystores in use.
 pub fn convert_directory(
     directory: &Path,
     old: Option<&Passphrase>,

@@ -102,8 +102,8 @@ impl KeystoreDirectory {
         without_own_password
     }
 
-    /// Tests the passphrase on the first keystore without its own password. Returns true if that keystore opens, or if there is no such
-    /// keystore.
+    /// Tests the passphrase on the first keystore that has no password of its own. Returns true if that keystore opens, or if there is no
+    /// such keystore.
     pub fn accepts_passphrase(&self) -> bool {
         let first = self.keystores.iter().find(|found| found.password.is_none());
         first.is_none_or(|found| self.decrypt(found).is_ok())

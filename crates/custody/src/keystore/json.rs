@@ -115,7 +115,8 @@ fn require_length(what: &str, found: &Hex, bytes: usize) -> Result<(), KeystoreF
     Ok(())
 }
 
-/// The EIP writes public keys without `0x`; some software leaves the field empty.
+/// Serializes a keystore's public key without `0x`, as in EIP-2335. Some software leaves the field empty, so an empty string is read as
+/// `None`.
 mod bare_key {
     use super::*;
 

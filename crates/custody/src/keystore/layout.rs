@@ -51,8 +51,8 @@ pub(super) struct FoundKeystore {
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
-    // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. In that case, use the subdirectory, because
-    // only it is guaranteed to hold all keystores.
+    // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. In that case, only the subdirectory is sure to
+    // hold all keystores.
     let converted = directory.join(CONVERTED);
     let root = if converted.is_dir() { &converted } else { directory };
     // If the directory has `keystore-*.json` files, use only those. Other keystores may be backups or belong to other nodes, and must not

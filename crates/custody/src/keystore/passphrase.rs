@@ -28,8 +28,8 @@ impl Passphrase {
         Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
     }
 
-    /// Reads a password file. Spaces are part of the password. This function removes a byte order mark. `normalized` removes line breaks
-    /// later.
+    /// Reads a password file, and removes any byte order mark. Spaces are part of the password. Line breaks are removed later, by
+    /// `normalized`.
     ///
     /// # Errors
     /// The file cannot be read, is too long, or is not text.

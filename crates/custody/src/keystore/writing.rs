@@ -1,4 +1,4 @@
-//! Writes keystores: all under one passphrase, or each with a random password in a file beside it.
+//! Writes keystores. Either one passphrase protects them all, or each keystore gets its own file with a random password.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,8 +54,8 @@ impl Encryption {
         DerivedKey::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
     }
 
-    /// Encrypts a secret. Returns the keystore, and a generated password that the caller must store beside it. There is no such password if
-    /// the keystore is encrypted under the operator's passphrase.
+    /// Encrypts a secret. Returns the keystore and a generated password. The caller must store the password beside the keystore. If the
+    /// operator's passphrase encrypts the keystore, no password is generated.
     pub(super) fn encrypt(
         &self,
         secret: &SecretKey,
@@ -127,7 +127,7 @@ pub(super) fn write_keystore(
     let is_under_passphrase = own_password.is_none();
     let is_world_readable = mode & 0o004 != 0;
     // Anyone who can read the keystore could try to guess the operator's passphrase. So if `mode` is world-readable, keep only the owner's
-    // permissions. A keystore with an `own_password` is not at risk, because that password is random.
+    // permissions. A keystore with an `own_password` needs no such protection, because a random password cannot be guessed.
     let safe_mode = if is_under_passphrase && is_world_readable { mode & 0o700 } else { mode };
     write_once(path, keystore.to_json().as_bytes(), safe_mode)?;
     let Some(own_password) = own_password else { return Ok(vec![path.to_owned()]) };

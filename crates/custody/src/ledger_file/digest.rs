@@ -8,8 +8,8 @@ use sha2::{Digest as _, Sha256};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest(pub(super) [u8; 32]);
 
-/// The values of one database row that are included in the ledger's checksum. The checksum is the XOR of all rows' hashes, so two equal
-/// rows would cancel out. Unique ids ensure that no two rows are equal.
+/// The values that one database row contributes to the ledger's checksum. The checksum is the XOR of all rows' hashes, so two equal rows
+/// would cancel out. Unique ids ensure that no two rows are equal.
 #[derive(Clone, Copy)]
 pub(super) enum Row<'a> {
     Header { genesis_validators_root: &'a [u8; 32], lock_hash: &'a [u8; 32] },

@@ -227,8 +227,8 @@ impl SqliteStore {
         if !self.validators.is_empty() && has_no_common_validator {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
-        // A ledger with an expiry (`handover`) cannot move to another lock. Dropping the expiry would let the old lock's shares sign again.
-        // Keeping the expiry would stop the new lock's shares from signing.
+        // `handover` sets an expiry for the key shares. A ledger with such an expiry cannot move to another cluster lock. Dropping the
+        // expiry would let the old lock's shares sign again. Keeping the expiry would stop the new lock's shares from signing.
         if let Some(handover) = self.handover
             && self.lock_hash != owner.lock_hash
         {
@@ -241,8 +241,8 @@ impl SqliteStore {
         Ok(added)
     }
 
-    /// Checks that the ledger belongs to `owner`. Then stores the owner's cluster lock hash and new validators, and prepares the file for
-    /// commits.
+    /// Checks that the ledger belongs to `owner`. Then adds the owner's new validators, stores the hash of the cluster lock, and prepares
+    /// the file for commits.
     fn prepare_for_owner(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
         // `new_validators_of` also checks the owner. It fails if the ledger belongs to someone else.
         self.added = self.new_validators_of(owner)?;
@@ -252,8 +252,8 @@ impl SqliteStore {
 
     /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
-        // The checkpoint below empties the write-ahead log. An empty log counts as data loss if the ledger is marked as in use. So clear
-        // that mark first.
+        // The checkpoint below empties the write-ahead log. If the ledger has its "in use" mark, an empty log looks like data loss. So
+        // first remove the mark.
         self.mark_in_use(false)?;
         // The checkpoint syncs whatever an earlier process wrote but failed to sync.
         self.checkpoint("TRUNCATE")?;

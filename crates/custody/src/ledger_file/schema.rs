@@ -103,8 +103,8 @@ pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Fl
     Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. The file's digest
-/// includes the sign. So if a sign gets flipped, the digest no longer matches.
+/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. If file damage makes a
+/// number negative, the file's digest no longer matches.
 pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

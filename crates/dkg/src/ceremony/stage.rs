@@ -64,7 +64,7 @@ impl Stage {
 
 impl Plan {
     /// Returns the number that identifies `stage` in messages between nodes. That number is the stage's position in this ceremony, from 0.
-    /// If this ceremony skips the stage, the position is taken from the ceremony for creating a cluster.
+    /// If this ceremony skips the stage, returns the stage's position in a ceremony that makes new keys.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

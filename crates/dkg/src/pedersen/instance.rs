@@ -215,8 +215,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Checks that each accused dealer has revealed valid shares. If this node is one of the accusers, it uses the share that the dealer
-    /// revealed for it.
+    /// Checks that each accused dealer has revealed valid shares. If this node is one of the accusers, stores the share that the dealer has
+    /// revealed for this node.
     fn check_justifications(
         &mut self,
         plan: &Plan,

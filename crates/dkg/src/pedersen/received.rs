@@ -183,8 +183,7 @@ fn own_share(
     ecies::decrypt(&deal.sealed, decryption_key).filter(|share| commitment.confirms(share_index, share))
 }
 
-/// Returns the dealers that the sender of `responses` accuses. A dealer counts as accused if the responses contain a complaint about that
-/// dealer, or no approval.
+/// Returns the dealers that `responses` complains about. A missing approval also counts as a complaint.
 fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result<Vec<PeerIndex>, Cause> {
     let dealers = plan.dealers();
     let is_dealer = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);

@@ -288,8 +288,8 @@ impl Outcome {
     }
 }
 
-/// Returns the threshold after operators are added. The threshold is raised to the larger cluster's safe minimum, if necessary. Charon
-/// nodes cannot raise the threshold, so with Charon a threshold below that minimum is an error.
+/// Returns the threshold after operators are added. A threshold that is too low for the larger cluster is raised to the safe minimum.
+/// Charon nodes cannot raise the threshold. So if Charon may take part, this function fails instead.
 fn threshold_after_adding(
     operators: usize,
     threshold: u8,

@@ -179,8 +179,8 @@ impl Engine {
         key: &GroupKey,
         signing_root: Root,
     ) -> Result<(), Reason> {
-        // A doppelganger check or a slashing also stops some duties that are not slashable. So this test must come before the early return
-        // for those duties.
+        // This test must come before the early return for non-slashable duties. Some of those duties also stop during a doppelganger check,
+        // or after a slashing.
         if let Some(reason) = self.holds_back(duty.kind) {
             return Err(reason);
         }
@@ -222,8 +222,8 @@ impl Engine {
         }
     }
 
-    /// Another process may have signed messages that conflict with this permit. Returns the affected validators. The ledger granted the
-    /// permit before it learned of that process.
+    /// Returns the permit's validators for which another process may have signed a conflicting message. The ledger granted the permit
+    /// before it learned of that process.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()

@@ -28,8 +28,7 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The process echoes the timestamps of our replies. These are the first and the last timestamp that it has echoed. The process was
-    /// provably running between those two times.
+    /// The first and the last time at which the process was provably running. As proof, the process echoes the timestamps of our replies.
     running_span: Option<(Time, Time)>,
 }
 

@@ -23,8 +23,8 @@ struct Link {
 impl Links {
     /// Creates a tracker that has heard no peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
-        // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So no signature is missed if a
-        // peer is silent for up to 1.5 slots.
+        // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
+        // to 1.5 slots without any signature being missed.
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 

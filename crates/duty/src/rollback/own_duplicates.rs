@@ -30,8 +30,8 @@ pub(crate) struct OwnDuplicates {
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer's restart can
-    /// end those reports even though the older process is still running.
+    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer that restarts
+    /// may stop reporting the older process while that process still runs.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -70,8 +70,8 @@ impl OwnDuplicates {
         // Up to `self.faults` peers may lie, so require reports from more peers than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // This process must not sign while an older one runs. The reports may pause briefly just because a peer is restarting. So stay
-            // silent for one slot after the latest report.
+            // This process must not sign while an older one runs. Peers report the older process, but a peer's restart can briefly
+            // interrupt those reports. So stay silent for one slot after the latest report.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

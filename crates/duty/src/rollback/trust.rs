@@ -4,7 +4,7 @@
 //! an old copy. A starting node therefore asks each peer: "What are my highest signatures that you have seen?" The answer is the peer's
 //! *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or below a floor.
 //!
-//! A claim may be false. So a single peer can raise the floors for target epoch and slot only up to a limit. The limit is what an earlier
+//! A claim may be false. So a single peer can raise the floors only up to a limit: the highest slot and target epoch that an earlier
 //! process of this node could have signed. A false claim then costs at most the duties of the epoch in which the node started. A higher
 //! floor requires claims from f + 1 peers. At least one of those peers is honest.
 //!
@@ -63,13 +63,14 @@ pub(crate) struct Trust {
     /// Every signature that this node made after this time is covered by the peers' claims. This node stores the claims, so the time stays
     /// valid even if a peer restarts or changes its reply.
     peers_vouched_since: Option<Time>,
-    /// All earlier processes of this node had ended by this time. If only one peer reports a later signature, that report is capped at this
-    /// time. A slow clock would set the cap too low, so this is `None` until the peers confirm our clock.
+    /// The time by which all earlier processes of this node had ended. If only one peer reports a later signature, the report is capped at
+    /// this time. A slow clock would set the cap too low. So the field is `None` until the peers confirm our clock.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer has claimed an unconfirmed source epoch. Confirmation must come from the ledger or from f + 1 peers. The claim could
-    /// be a lie, so it is not stored. But it could also be true, so the peers' replies are not enough to trust the ledger.
+    /// Whether a peer has claimed a source epoch that neither the ledger nor f + 1 peers confirm. The peer may be lying, so the ledger does
+    /// not store that epoch. But if the peer is right, the ledger lacks an attestation. So the peers' replies alone cannot clear the ledger
+    /// for signing.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<FormerSignatures>,
@@ -113,7 +114,7 @@ impl Trust {
 
     /// Returns which attestations and blocks may be signed now.
     pub(crate) fn clearance(&self) -> Clearance {
-        // Nothing is signed until the ledger has stored the floors that follow from the peers' claims.
+        // The peers' claims determine the ledger's new floors. Sign nothing until the ledger has stored those floors.
         if self.floor_write != FloorWrite::Done {
             return Clearance::Nothing;
         }
@@ -166,7 +167,7 @@ impl Trust {
         }
     }
 
-    /// The peer claims to have seen all of this node's signatures since a certain time. Returns that time.
+    /// Returns the start time of the peer's claim. The peer claims to have seen all of this node's signatures since then.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // To see our signatures, the peer must both be recording and be connected to us. So use the later of the two start times.
         let recording_since = *self.recording_since.get(peer)?;
@@ -183,9 +184,9 @@ impl Trust {
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. The claim
-    /// may show signatures that this process did not send. The ledger might lack those signatures, so this method then schedules a write
-    /// that raises the floors.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
+    /// claim shows signatures that this process did not send, the ledger might lack them. This method then schedules a write to raise the
+    /// ledger's floors.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. A claim above `limit` cannot be correct.
     /// Returns whether the claim had to be capped.
@@ -238,7 +239,7 @@ impl Trust {
         self.unsupported.remove(&peer);
     }
 
-    /// Forgets the peers' claims about this node's signatures, and the period that the claims cover together. The next queries ask every
+    /// Forgets the peers' claims about this node's signatures. Also forgets which period those claims cover. The next queries ask every
     /// peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
@@ -269,8 +270,8 @@ impl Trust {
         }
         self.peers_vouched_since =
             earliest(self.peers_vouched_since, self.claims_complete_since(now, window));
-        // All signatures made after `known_since` are known. Older signatures may be lost, so the node has to wait them out. Without a
-        // `known_since`, that wait cannot start and is reset.
+        // All signatures made after `known_since` are known. Older signatures may be missing from the ledger. So the node waits for their
+        // duties to expire before it trusts the ledger. If there is no `known_since`, reset that wait.
         let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
@@ -306,8 +307,8 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // The chain still accepts attestations for the previous epoch or later. After the wait, a floor is needed only if a lost
-        // attestation could be that recent.
+        // The chain accepts no attestation from before the previous epoch. So once the wait is over, a floor is needed only if a lost
+        // attestation could be from the previous epoch or later.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
@@ -323,8 +324,7 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the time from which no signature of this node is missing. Every later signature is in the ledger or is covered by a peer's
-    /// claim.
+    /// Returns a time T. Everything that this node has signed since T is in the ledger, or is covered by a peer's claim.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -349,8 +349,8 @@ impl Trust {
         }
     }
 
-    /// Returns a time T. The peers' claims cover everything that this node has signed since T. Returns `None` while too few peers have
-    /// replied, or during the short grace period for the remaining peers.
+    /// Returns the time from which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
+    /// or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -358,13 +358,13 @@ impl Trust {
         }
         // `None` while too few peers have replied.
         let honest_peer_since = self.honest_peer_saw_all_since()?;
-        // The claims cover all our signatures from the earlier of two times. One is when an honest peer began to receive all our messages.
-        // The other is when the last peer began recording.
+        // The claims cover our signatures once an honest peer receives all our messages. They also cover our signatures once every peer is
+        // recording. Return whichever time came first.
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Each peer claims to have seen all our signatures since some time. Returns the earliest time that f + 1 of these claims cover. At
-    /// least one of those f + 1 peers is honest.
+    /// Each peer claims that it has seen all our signatures since a certain time. Skips the f earliest times, because they may be lies, and
+    /// returns the next one.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -384,8 +384,8 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time by which the previous process is assumed to have ended. Unlike `assumed_process_end`, this allows for a clock that
-    /// was behind at startup, so the result can be later.
+    /// Returns the assumed end time of this node's previous process. The clock may have been behind at startup. This function allows for
+    /// that, so its result can be later than `assumed_process_end`.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was slow at startup.
@@ -404,8 +404,8 @@ impl Trust {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
-            // Either the cluster tolerates a duplicate process, or enough peers have replied and none saw one. So assume that the previous
-            // process ended when this process started.
+            // Assume that the previous process ended when this process started. Either the cluster tolerates two processes of one node, or
+            // enough peers have replied without reporting a second process.
             return Some(self.began);
         }
         // Too few peers have replied to confirm that the previous process has ended. Assume that it ended one epoch after our start. Rely
@@ -453,8 +453,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether some peer claims an unconfirmed source epoch for the validator. To confirm a source epoch, the ledger or f + 1 peers must
-    /// show that epoch or a later one.
+    /// Whether a peer claims an unconfirmed source epoch for the validator. An epoch is confirmed if the ledger shows that epoch or a later
+    /// one, or if f + 1 peers do.
     fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -529,8 +529,8 @@ impl Trust {
 
     /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
     ///
-    /// A dispute means that the ledger might lack an attestation. So during the first two epochs of the rollback check, a dispute revokes
-    /// trust in the ledger. After that, the missing attestation is too old to conflict with new ones.
+    /// A dispute means that the ledger might lack an attestation. So if a dispute arises in the first two epochs of the rollback check, the
+    /// node stops trusting the ledger. After those epochs, the missing attestation is too old to conflict with new ones.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -570,8 +570,7 @@ impl Trust {
     }
 }
 
-/// Whether a peer claims a higher source, target or slot than the ledger had. The comparison uses the ledger's values from before its
-/// floors were raised.
+/// Whether a peer claims a higher source, target or slot than the ledger had before the floors were raised.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)

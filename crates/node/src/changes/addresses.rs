@@ -115,8 +115,8 @@ impl AddressFile {
 
     /// Returns the addresses at which to dial the operators. `cli_peers` is the value of `--p2p-peers`.
     ///
-    /// The addresses come from `cli_peers`, and outdated entries are skipped. An operator without any remaining entry gets the valid
-    /// addresses stored in `self`.
+    /// Uses the entries of `cli_peers` that are not outdated. If an operator has no such entry, uses that operator's valid addresses from
+    /// `self`.
     fn merge_with_cli(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut addresses: Vec<_> = cli_peers
             .iter()

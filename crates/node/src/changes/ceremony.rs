@@ -180,7 +180,8 @@ impl Ceremony {
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
         let Some(joined) = (&mut running.task).now_or_never() else {
             if is_copied_lock_new {
-                // Dropping the task aborts it. The next poll starts it again with the copied lock.
+                // Dropping the task aborts it. The next poll restarts the task, which then finds the cluster lock that the operator has
+                // copied by hand.
                 self.running = None;
             }
             return None;
@@ -234,7 +235,7 @@ impl Ceremony {
     }
 }
 
-/// Returns advice for the operator if this node has signed the new lock but has not received the lock with all signatures.
+/// Returns advice for an operator whose node has signed the new lock, but has not received the fully signed lock.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
         "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
@@ -280,8 +281,8 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
 
 /// Cancels `call_off` shortly before the old key shares expire. This tells the ceremony to give up.
 ///
-/// Once this node has signed the new lock, a peer might have the complete lock, so the ceremony does not give up. While the ceremony keeps
-/// running, this function logs an error once per epoch until the operator acts.
+/// If this node has already signed the new lock, a peer might have the complete lock. In that case the ceremony keeps running, and this
+/// function logs an error once per epoch until the operator acts.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -388,8 +389,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
-    // The keystores may no longer have a passphrase, while the journal still needs the old one. In that case, use the configured
-    // passphrase.
+    // The ceremony's journal may still need a passphrase even if the keystores no longer do. In that case, use the configured passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;
         let is_needed = custody::KeyCeremony::needs_passphrase(

@@ -44,8 +44,8 @@ pub(crate) struct Context {
     pub(crate) heard: Heard,
     /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,
-    /// The last epoch in which this node may sign before it leaves the cluster. `None` until reports from the peers show that a suggested
-    /// change has removed this operator.
+    /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports show that this operator has
+    /// been removed.
     pub(crate) leaves_after: Mutex<Option<Epoch>>,
     /// What the node waits for after a ceremony, in words.
     pub(crate) waiting: Mutex<Option<String>>,

@@ -20,7 +20,8 @@ use super::context::Context;
 /// The name and version of the subprotocol that exchanges statements.
 const SUBPROTOCOL: &str = "changes/1";
 
-/// The pause between two questions to a peer while neither node has new statements. The node keeps asking only in case a message was lost.
+/// The pause before this node asks a peer again, if neither of them has new statements. The node keeps asking only because a message might
+/// have been lost.
 const QUIET_PAUSE: Duration = Duration::from_secs(60);
 
 /// The pause before retrying a peer that did not answer. The peer might be starting up or running an older release.
@@ -40,7 +41,8 @@ pub(super) struct Exchange {
     questions: mpsc::Receiver<joining::Question>,
     asking: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// The question that this node had when `ask_if_due` last ran. It is kept in order to detect new statements.
+    /// This node's question to its peers, from the last call of `ask_if_due`. A question lists the node's statements, so any new statement
+    /// changes the question.
     previous_question: Option<Question>,
     /// The builders that the peers have reported in their questions.
     builder_reports: PeerReports,
@@ -142,10 +144,10 @@ impl Exchange {
         Ok(())
     }
 
-    /// Asks each connected peer for the statements that this node lacks, with a pause between two questions to the same peer.
+    /// Asks each connected peer for the statements that this node lacks. The same peer is asked again only after a pause.
     ///
-    /// A question lists this node's statements, so the peer can tell which statements each side lacks. A new statement on this node
-    /// shortens the pause.
+    /// A question lists this node's statements, so the peer can tell which statements each side lacks. The pause is shorter if this node
+    /// has a new statement.
     pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
         let mut question = Question::of(board);
         question.builders = Some(builders);

@@ -59,7 +59,7 @@ pub(super) async fn run(
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
-        // Either the ledger or the step's findings can show that the key shares expire.
+        // The key shares expire if they have a last epoch, either in the ledger or in `findings`.
         let is_expiry_in_ledger = snapshot.disk.promised.is_some();
         let do_shares_expire = is_expiry_in_ledger || findings.shares.last_epoch().is_some();
         // Tell the peers whether the key shares expire, whether the shares have a backup, and which lock comes next.

@@ -56,8 +56,8 @@ impl Locks {
         summaries
     }
 
-    /// Loads the next lock once a ceremony or a recovery has produced it. If the file has changed since it was verified, the lock is marked
-    /// as unverified.
+    /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
+    /// verification.
     pub(super) fn refresh_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?

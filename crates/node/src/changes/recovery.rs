@@ -2,8 +2,8 @@
 //! replaced, and *parcels*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. Disconnected peers and removed nodes might reject this
-//! node's key. So this node connects to them briefly under a separate identity, which is called a *visit*. Each exchange informs both
-//! sides, because sometimes only one side can dial the other.
+//! node's key. So this node connects to them briefly under a separate identity. Such a connection is called a *visit*. Each exchange
+//! informs both sides, because sometimes only one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -34,7 +34,8 @@ use super::locks::Locks;
 /// The initial pause between two questions or visits to a peer. The pause keeps doubling until the node learns something new.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest pause between two questions to a connected peer. Also the pause before a restored node dials its absent peers again.
+/// The longest pause between two questions to a connected peer. A restored node also waits at most this long before it redials absent
+/// peers.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 const FORGED_REPLACEMENT_PROOF: &str = "a peer has sent a forged end of a cluster lock, which is ignored";
@@ -50,7 +51,7 @@ pub(super) struct RecoveryProtocol {
 }
 
 /// Runs the recovery protocol until the task is aborted. Answers requests, and asks the connected peers for proofs that a lock was
-/// replaced. Also opens extra, short-lived connections to keep trying the disconnected peers and the removed operators.
+/// replaced. Also keeps trying to reach disconnected peers and removed operators, over separate short-lived connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
     // Reuse the node's connections. If a node has missed a cluster change, its key shares no longer match those of its peers.
@@ -94,7 +95,7 @@ impl RecoveryProtocol {
     }
 
     /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a separate key, derived from its
-    /// node key. The node key of a removed operator is refused, but that operator can still connect as a visitor.
+    /// node key. So a removed operator can still connect, although this node refuses that operator's node key.
     ///
     /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
@@ -159,8 +160,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges proofs and parcels with one peer. Each new connection triggers an exchange. So does a new proof at this node, or a new
-    /// parcel of this node's own key shares. Otherwise, the exchange is repeated at growing intervals.
+    /// Exchanges proofs and parcels with one peer. An exchange starts on each new connection. It also starts when this node has a new
+    /// proof, or a new parcel of its own key shares. Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
@@ -182,8 +183,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Runs one round of the recovery protocol with a peer. The nodes first exchange their proofs that locks were replaced. Then this
-    /// node fetches or sends parcels, depending on which parcels the peer stores.
+    /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs of which cluster locks have been replaced.
+    /// Then this node fetches or sends parcels, depending on which parcels the peer stores.
     async fn exchange_news(&self, asked: Asked<'_>) {
         let node = self.context.peers[usize::from(asked.peer.0)].public_key;
         let Some(response) = self.exchange_proofs(asked, &node).await else { return };

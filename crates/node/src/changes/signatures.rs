@@ -75,8 +75,8 @@ impl Combining {
 /// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns false if too few of the
 /// signatures are valid.
 async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
-    // A suggestion has either registrations or exits, never both. So one of these two lists is empty, and the signatures match the order of
-    // the other.
+    // A suggestion has either registrations or exits, never both. So only one of the two lists below has entries. The signatures are in the
+    // same order as those entries.
     let registrations = entry.content().registrations(&context.lock);
     let exits = entry.content().exits(&context.lock);
     let fork_version = context.lock.definition.fork_version;

@@ -36,8 +36,8 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Runs at the node's start. Fails if the operator has left the cluster. Otherwise, switches to the next cluster lock if the time for that
-/// switch came while the node was stopped.
+/// Runs at the node's start. Fails if the operator has left the cluster. A switch to the next cluster lock may have become due while the
+/// node was stopped. If so, this function carries out the switch.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {

@@ -115,8 +115,8 @@ pub(crate) async fn run(
                 _ => cannot_serve("its requests"),
             },
         };
-        // If the child has exited, that may be why the broker or the request server ended. Wait, so that the child's exit status is
-        // reported instead of this follow-up error.
+        // The broker or the request server may have ended only because the child exited. Wait a moment, so that the child's exit status is
+        // reported instead of `reason`.
         tokio::time::sleep(EXIT_TIMEOUT).await;
         reason
     };
@@ -124,8 +124,8 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // The keeper sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. This thread can block, for
-    // example when it logs to a paused terminal. So send the pulse from a spawned task.
+    // The keeper sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. The keeper's current thread can
+    // block, for example when it logs to a paused terminal. So a separate task sends the pulse.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
@@ -143,7 +143,8 @@ pub(crate) async fn run(
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
-    // Make sure that the child is dead. A compromised child could otherwise read the key shares of a later node that runs unconfined.
+    // Make sure that the child is dead. The node may later run unconfined. A compromised child that is still alive could then read the
+    // node's key shares.
     child.kill().await?;
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;

@@ -66,7 +66,7 @@ impl UnconfinedReason {
         // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let system_obstacle = obstacle().map_err(Error::Confinement)?;
-        // The system supports confinement, so only a temporary reason can prevent it.
+        // The settings allow confinement. If the system supports it too, the node runs unconfined only during a ceremony or a recovery.
         let Some(why) = system_obstacle else { return Ok(temporary_reason) };
         // An intruder might make confinement fail on purpose. So once a node has run confined, it must never fall back to running
         // unconfined.
@@ -86,8 +86,8 @@ impl UnconfinedReason {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
         }
-        // With `switch_keymanager`, new keystores are sent over the network. Even a confined node could listen on the keymanager's port if
-        // it were compromised. So confinement would not protect the keystores.
+        // With `switch_keymanager`, new keystores are sent over the network. An intruder in the node could listen on the keymanager's port,
+        // even if the node is confined. So confinement would not protect the keystores.
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
@@ -154,8 +154,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Whether the confined node runs as root. The answer comes from the marker file of the last confined start. Without that file, the answer
-/// is whether this process runs as root.
+/// Whether the confined node runs as root. A marker file records this for the node's last confined start. If that file is missing, returns
+/// whether this process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,

@@ -22,8 +22,8 @@ pub(crate) enum Request {
     Custody(custody::request::Request),
     /// Read the keystores, and check that a ledger can be opened. Allowed only once.
     ///
-    /// The preloaded files contain the secret identity key, so serialization skips them. They reach the keeper only if the node runs in the
-    /// keeper's own process.
+    /// The preloaded files contain the secret identity key, so serialization skips them. The keeper receives these files only if it runs in
+    /// the same process as the node.
     Prepare(#[serde(skip)] PreloadedFiles),
     /// Reports that the node has bound its ports.
     Prepared,
@@ -57,8 +57,8 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// Passes the cluster lock and the identity key to the keeper, so that the keeper need not read them again. The secret key is never
-/// serialized. A confined node sends its requests over a socket, so it passes `None`.
+/// Passes the cluster lock and the identity key to the keeper, so that the keeper need not read them again. The identity key is secret and
+/// is never serialized. So a confined node, whose requests go over a socket, passes `None`.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 

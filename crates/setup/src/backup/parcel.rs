@@ -101,7 +101,7 @@ impl Recovering<'_> {
         ))
     }
 
-    /// Decrypts a parcel of key shares, and checks the shares against `new_lock`, the cluster lock that they belong to.
+    /// Decrypts a parcel of key shares, and checks that the shares belong to `new_lock`.
     ///
     /// # Errors
     /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is invalid, or if the parcel was made for another lock. The
@@ -135,8 +135,8 @@ impl Recovering<'_> {
 
     /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
     ///
-    /// The parcel may replace the key shares and name the old shares' last epoch. In that case, the history forbids signing up to and
-    /// including that epoch. Otherwise, the history has one empty entry per added validator.
+    /// If the parcel has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
+    /// Otherwise, the history has one empty entry per added validator.
     ///
     /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
     /// signs anything.

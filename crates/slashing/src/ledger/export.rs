@@ -16,7 +16,7 @@ impl<S: Store> Ledger<S> {
         Interchange::new(self.genesis_validators_root, self.export_after(None).collect())
     }
 
-    /// Returns the histories of [`export`](Ledger::export) in ascending order of keys, starting after `key`.
+    /// Like [`export`](Ledger::export), but yields only the validators after `key`, in ascending order of their keys.
     pub fn export_after(&self, key: Option<GroupKey>) -> impl Iterator<Item = ValidatorHistory> {
         let start = key.map_or(Bound::Unbounded, Bound::Excluded);
         self.histories.range((start, Bound::Unbounded)).map(|(key, history)| {
@@ -72,8 +72,8 @@ fn exported_record(history: &History, what: Signable) -> Record {
     }
 }
 
-/// Removes the record's signing root if this ledger would refuse to sign the message again. With the root, a client that imports the record
-/// would allow the message to be signed again.
+/// Removes the record's signing root if this ledger would refuse to sign the message again. Otherwise an importing client would recognize
+/// the root, and allow that repeat.
 fn strip_root_if_refused(history: &History, record: Record) -> Record {
     match record.signing_root {
         Some(root) if history.judge(record.what, root).is_ok() => record,

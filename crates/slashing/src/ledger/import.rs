@@ -50,7 +50,8 @@ impl<S: Store> Ledger<S> {
     /// An import only adds restrictions. So it is safe to import a file twice, or to import an old file after a newer file.
     ///
     /// # Errors
-    /// The file is for another network or has an epoch or slot out of range, or the store fails or has failed before.
+    /// The file is for another network, or an epoch or slot is out of range. The import also fails if the store fails, or has failed
+    /// before.
     pub fn import(&mut self, interchange: &Interchange, strategy: Strategy) -> Result<Imported, Error> {
         let found = interchange.metadata.genesis_validators_root;
         if found != self.genesis_validators_root {
@@ -148,8 +149,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Finds our own records that conflict with an imported record, and forbids repeating their messages. Such a message may have been
-    /// recorded but never signed, so signing it now could be slashable.
+    /// Forbids signing one of our recorded messages again if that message conflicts with an imported record. We may have recorded the
+    /// message but never signed it. Signing it now could then get the validator slashed.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();

@@ -25,7 +25,7 @@ pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents:
     assert!(in_memory.eq(stored), "the watermarks in memory are not those of the store");
 }
 
-/// Asserts that a newly permitted message is not slashable together with any retained record.
+/// Asserts that a newly permitted message has no slashable conflict with any record in the history.
 pub(super) fn assert_not_slashable(history: &History, record: &Record) {
     assert_eq!(history.conflict(record), None, "a slashable signature was about to be permitted");
 }

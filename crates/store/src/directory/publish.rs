@@ -86,8 +86,8 @@ pub(super) fn publish(
     }
 }
 
-/// Checks that the directory can be written. It must also be missing, empty or left over from a killed run. Returns where to put the
-/// *draft*. The draft is a temporary directory that receives the content first.
+/// Chooses where to put the *draft*, a temporary directory that receives the content first. Fails if `directory` cannot be written.
+/// `directory` must also be missing, empty or left over from a killed run.
 fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
     let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
         Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
@@ -181,7 +181,7 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes from the directory every permission that the draft lacks.
+/// Restricts the permissions of `directory` to those that `draft` also has.
 ///
 /// If another user owns the directory, its permissions cannot be changed. That error is ignored. Each file is then protected only by the
 /// permissions of the file itself.
@@ -213,8 +213,8 @@ pub(super) fn split(directory: &Path) -> Option<(PathBuf, String)> {
     Some((parent.unwrap_or(Path::new(".")).to_owned(), name))
 }
 
-/// Returns the name of the draft for `name`. A killed run may leave secrets in its draft. Every run uses the same name, so the next run
-/// finds them.
+/// Returns the name of the draft for `name`. If the process is killed, its draft may stay behind with secrets in it. The name is always the
+/// same, so the next process finds that draft.
 pub(super) fn draft_name(name: &str) -> String {
     format!(".{name}.draft")
 }

@@ -50,8 +50,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns the current and former fee recipients for the new node after a cluster change. They come from the old node's file at `path`, and
 /// from the registrations in `in_effect`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the new node would assume
-/// that the cluster lock names the former recipient. It would then accept that address for two epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the new node would mistake
+/// the address in the cluster lock for the former recipient. The node would then accept that address for two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

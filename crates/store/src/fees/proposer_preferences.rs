@@ -36,8 +36,7 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit of the registrations in the cluster lock. `Some` if that limit is only a default, and `None` if the operators chose
-    /// it.
+    /// The default gas limit that the registrations in the cluster lock use. `None` if the operators chose the limit themselves.
     lock_default_gas_limit: Option<u64>,
 }
 
@@ -46,16 +45,15 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit to request. This is the limit that the operators chose, if any. The first fallback is the network's scheduled limit,
-    /// and the second is `registered`.
+    /// The gas limit to request. In order of priority, this is the operators' choice, the network's scheduled limit, or `registered`.
     pub wanted: u64,
 }
 
 impl PreferenceStore {
     /// Reads the preferences that were published before the restart.
     ///
-    /// These preferences name fee recipients, and this node accepts any block that pays one of them. An altered file could redirect fees,
-    /// so the signatures are verified.
+    /// This node accepts any block that pays a fee recipient from these preferences. An altered file could redirect fees, so the signatures
+    /// are verified.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
@@ -94,8 +92,8 @@ impl PreferenceStore {
 
     /// Returns a validator's registered gas limit, and the limit to request for its blocks.
     ///
-    /// `registered` is the operators' override, `changed`. Without an override, it is the limit in the cluster lock. `wanted` normally
-    /// equals `registered`. But if `registered` is only a default, the network's `scheduled` limit takes precedence.
+    /// The registered limit comes from the cluster lock, unless the operators override it with `changed`. Blocks normally use the
+    /// registered limit. But if that limit is only a default, blocks use the network's `scheduled` limit.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         // If the limit equals our default or the lock's default, assume that the operators did not choose it.

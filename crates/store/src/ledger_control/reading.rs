@@ -11,8 +11,8 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// The contents of a ledger, as returned by [`read`]. They include everything signed before `read` was called, but may lack what a running
-/// node signed during the call.
+/// The contents of a ledger, as returned by [`read`]. They include all signatures from before that call. Signatures made during the call
+/// may be missing.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the lock that used the ledger last.

@@ -128,8 +128,8 @@ fn refuse_other_cluster(lock_hash: Root) -> Reply {
     ))
 }
 
-/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. The only exception is
-/// the command that asks whether the key shares have a last epoch.
+/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. Those processes may then
+/// only ask whether the key shares have a last epoch.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -146,8 +146,8 @@ async fn execute_command(
     reply
 }
 
-/// Refuses another process's command while the node runs a ceremony of its own. Call this only for commands from another process. Such
-/// commands never belong to the node's own ceremony.
+/// Refuses `command` while the node runs a ceremony of its own. Call this only for commands from another process, which are never part of
+/// that ceremony.
 ///
 /// A ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record which ceremony wrote it. So a second ceremony
 /// could remove that expiry, or mistake it for its own.

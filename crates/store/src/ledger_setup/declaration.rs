@@ -19,8 +19,8 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The history of the owner's validators.
     pub(super) history: Interchange,
-    /// Why the file cannot be renamed to mark it as imported. If this is set, do not create a ledger from the file. If that ledger were
-    /// ever lost, the node would import the outdated file again.
+    /// The error that prevents renaming the file, which would mark it as imported. Never create a ledger from a file with this error. If
+    /// that ledger were lost, the node would import the outdated file again.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -113,8 +113,7 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     }
 }
 
-/// If `error` is about a read-only location, returns an error that advises another path for the ledger. Other errors are returned
-/// unchanged.
+/// Turns an error about a read-only location into advice to choose another path for the ledger. Other errors are returned unchanged.
 pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     match error {
         Error::Write { path, cause } if is_read_only(&cause) => {
@@ -137,7 +136,7 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     remove_trial_file();
 
     // Create a file to test whether the directory would allow a rename. On a full disk, creating a file fails even though a rename would
-    // work. So only the errors "permission denied" and "read-only" count.
+    // work. So the test fails only on "permission denied" or "read-only".
     let created = fs::File::create_new(&trial).map(drop);
     remove_trial_file();
     if let Err(error) = created
@@ -146,8 +145,8 @@ pub(super) fn require_markable(path: &Path) -> io::Result<()> {
         return Err(error);
     }
 
-    // A file that is a mount point cannot be renamed. To detect that case, try a hard link, which then fails with `CrossesDevices`. Other
-    // errors prove nothing.
+    // A file that is a mount point cannot be renamed. Creating a hard link to such a file fails with `CrossesDevices`, so use that as the
+    // test. Other errors prove nothing.
     let linked = fs::hard_link(path, &trial);
     remove_trial_file();
     match linked {

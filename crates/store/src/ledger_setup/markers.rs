@@ -2,8 +2,8 @@
 //! unfinished safety check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So at its
-//! first start, the node watches for such attestations. After a restart, the node continues this check if the marker still exists. It never
-//! begins a new check, which would mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. After a restart, the node continues this check if the marker still exists. A
+//! restarted node never begins a new check. Such a check would mistake the cluster's own attestations for another client's.
 //!
 //! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
 //! the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until the
@@ -33,8 +33,9 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client has used the keys if they were split or came with a signing history. That client might still be running. A history
-    // that reaches the current epoch does not count, because it probably comes from this cluster itself. Split keys always count.
+    // Another client has used the keys if they were split or came with a signing history. That client might still be running. But if the
+    // history reaches the current epoch, it probably comes from this cluster itself. In that case, suspect another client only if the keys
+    // were split.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -53,8 +54,8 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Requests a doppelganger check for the node's first start. An imported history may come from another client that is still running.
-/// Returns whether the marker file for the check was written.
+/// Requests a doppelganger check for the node's first start, because an imported history may come from another client that is still
+/// running. Returns whether the marker file for the check was written.
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///

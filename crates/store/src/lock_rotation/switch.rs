@@ -142,8 +142,8 @@ impl Switching<'_> {
 
     /// Deletes the pending exits that must not survive the switch.
     ///
-    /// The node has made a copy of each pending exit, signed with its new key shares. A copy is deleted if the original was cancelled in
-    /// the meantime. If `keep_exits` is false (the new lock lowers the threshold), all copies are deleted.
+    /// The node has copied each pending exit, and signed the copy with the new key shares. A copy is deleted if the original was cancelled
+    /// in the meantime. If `keep_exits` is false (the new lock lowers the threshold), all copies are deleted.
     fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {

@@ -15,8 +15,8 @@ impl Trust {
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        // With f = 0, assume that the previous process ends one epoch after our start (`assumed_end`). Signing starts one epoch after that
-        // end.
+        // If the cluster tolerates no faulty node, assume that this node's previous process runs for one more epoch after our start.
+        // Signing begins another epoch later.
         let tolerates_no_fault = self.size.faults == 0;
         let (previous_end, signing_from) = if tolerates_no_fault {
             let assumed_end = after(self.began, epoch_ns);
@@ -42,8 +42,8 @@ impl Trust {
         })
     }
 
-    /// Counts the peers that have recorded our signatures for long enough. A peer needs at least one epoch of uninterrupted recording
-    /// before the start of the rollback check.
+    /// Counts the peers that have recorded our signatures for long enough. The recording must be uninterrupted, and must have begun at
+    /// least one epoch before the rollback check started.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

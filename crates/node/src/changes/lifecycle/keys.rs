@@ -16,7 +16,7 @@ use crate::keeper::request::Request;
 /// Makes the ledger refuse all blocks and attestations after the epoch `last`. The key shares can still sign exits, so the node keeps
 /// running.
 ///
-/// Logs a warning if the peers have proven `last`, unless the ledger already had a last epoch.
+/// Logs a warning if `last` comes from the peers' proof and the ledger had no last epoch before.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

@@ -44,8 +44,8 @@ impl Snapshot {
         snapshot
     }
 
-    /// If the ledger could not be asked, copies `disk.promised` from the `earlier` snapshot. That field is the ledger's last signing epoch
-    /// for the key shares.
+    /// If the ledger query has failed, copies `disk.promised` from the `earlier` snapshot. That field is the last epoch in which the key
+    /// shares may sign.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
@@ -53,7 +53,8 @@ impl Snapshot {
         self
     }
 
-    /// Reads the data directory. `disk.promised` and `has_ledger_query_failed` depend on the ledger, so [`Snapshot::after`] fills them in.
+    /// Reads the data directory. Two fields come from the ledger instead: `disk.promised` and `has_ledger_query_failed`.
+    /// [`Snapshot::after`] sets them later.
     fn of_directory(protocol: &RecoveryProtocol) -> Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;
@@ -115,7 +116,7 @@ fn needs_restart(protocol: &RecoveryProtocol) -> bool {
     match &protocol.context.unconfined_reason {
         // The node is in the sandbox. Restart if a ceremony or a recovery needs the key shares.
         None => needs_key_shares(),
-        // Not sandboxed: restart if the reason was a ceremony or a recovery that has now ended.
+        // The node is outside the sandbox. Restart if it left only for a ceremony or a recovery, and no longer needs the key shares.
         Some(reason) => reason.is_temporary() && !needs_key_shares(),
     }
 }

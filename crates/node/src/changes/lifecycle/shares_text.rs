@@ -103,8 +103,7 @@ impl Surroundings<'_> {
         format!("the key shares of this node expire after epoch {last}, at {}", utc_time(time))
     }
 
-    /// Returns the advice for the end of a notice about the key shares. The text of [`Self::cause`] comes first in the notice, so the
-    /// advice may refer to that text.
+    /// Returns the advice that ends a notice about the key shares. The advice may refer back to the text of [`Self::cause`].
     fn remedy_text(&self, remedy: Remedy) -> String {
         let finished_lock = self.finished_lock.display();
         // The `GIVE_UP` command keeps the old key shares. That is safe only if the cluster still uses those shares.

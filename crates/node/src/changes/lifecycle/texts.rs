@@ -193,8 +193,8 @@ impl Texts {
         }
     }
 
-    /// Logs what the node is waiting for or why it cannot switch locks, and publishes that as its status. Also warns if pending exits will
-    /// be lost.
+    /// Shows what the node is waiting for, or why it cannot switch locks. The text goes to the log and to the node's status. Also warns if
+    /// pending exits will be lost.
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
         let wait_text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
@@ -295,8 +295,8 @@ impl Texts {
     }
 }
 
-/// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever that
-/// event or its time changes.
+/// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever the
+/// node starts to wait for a different event or a different time.
 fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
     // A `Turn` is a scheduled restart that loads new validators. Two `Turn`s in a row mean that the restart was postponed.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
@@ -353,7 +353,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
 /// Returns advice on how the new keystores reach an external validator client or remote signer. The advice is empty if the node uses
 /// neither of them.
 ///
-/// Non-empty advice starts with ". ", because the caller appends it to an unfinished sentence about the restart.
+/// The caller appends the advice to a sentence that has no full stop yet. So non-empty advice starts with ". ".
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {

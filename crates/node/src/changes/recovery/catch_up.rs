@@ -27,7 +27,8 @@ pub(crate) struct CatchUp {
     context: Arc<Context>,
     generation: Generation,
     has_caught_up: bool,
-    /// For each source, why it could not provide newer key shares. A source is a peer, or a local file with an encrypted backup.
+    /// The latest failure to get newer key shares from each source. The map key names the source: a peer, or a local file with an encrypted
+    /// backup.
     failures: Mutex<BTreeMap<String, String>>,
 }
 
@@ -52,7 +53,7 @@ impl CatchUp {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
-    /// Whether the operators have proved with their reports that the cluster has replaced this node's lock.
+    /// Whether the cluster has replaced this node's lock. The operators' reports must prove this.
     fn is_lock_replaced(&self) -> bool {
         self.context.ends.watch().borrow().end().is_some()
     }
@@ -242,7 +243,7 @@ impl CatchUp {
 
 /// Downloads the cluster lock that belongs to a parcel, part by part.
 async fn download_lock(asked: Asked<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
-    // The peer's copy of the lock may be formatted differently, so up to twice the size on the label is accepted.
+    // The peer's copy of the lock may be formatted differently, so accept up to twice the size that the parcel's label states.
     let max_bytes = label.lock_bytes.saturating_mul(2);
     let mut json = Vec::new();
     while json.len() < max_bytes {

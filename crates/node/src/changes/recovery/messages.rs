@@ -25,7 +25,8 @@ pub(super) enum Request {
     Ends(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<Parcel>),
-    /// Asks the peer for the sender's parcel for this lock. A parcel is an encrypted backup of key shares.
+    /// Asks the receiver to return the sender's *parcel*, an encrypted backup of key shares. The hash says which cluster lock the shares
+    /// belong to.
     Parcel(Root),
     /// Asks for up to [`PART_BYTES`] of a lock file. A node answers only if it holds the asking node's parcel for that lock.
     Lock { hash: Root, offset: u64 },
@@ -37,8 +38,8 @@ pub(super) struct News {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The sender's locks that have not been replaced, as far as the sender knows. If the receiver can prove that one of these locks was
-    /// replaced, it sends the proof. The list is empty in release 0.4.0.
+    /// The sender's locks that have not been replaced, as far as the sender knows. The receiver may have proof that one of these locks was
+    /// replaced. It then sends that proof back. The list is empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.

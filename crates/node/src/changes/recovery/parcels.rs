@@ -72,8 +72,8 @@ impl Parcels {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Builds a message for `node`. The message lists that node's parcels in our store, and the locks for which we accept parcels. A parcel
-    /// is an encrypted backup of key shares.
+    /// Builds a message about *parcels*, which are encrypted backups of key shares. The message tells `node` which of its parcels we store.
+    /// It also lists the cluster locks for which we accept parcels.
     pub(super) fn news(&self, node: &NodePublicKey) -> News {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
@@ -111,7 +111,7 @@ impl Parcels {
 
     /// Returns up to `PART_BYTES` of the lock file with this hash, starting at `offset`.
     ///
-    /// `node` gets the file only if we store its *parcel* for that lock. A parcel is an encrypted backup of a node's key shares.
+    /// `node` gets the file only if we hold a *parcel* from `node`: an encrypted backup of its key shares for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         let has_parcel_of_lock = self.label(node, hash).is_some();
         if !has_parcel_of_lock {

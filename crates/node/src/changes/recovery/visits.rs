@@ -18,8 +18,8 @@ use super::messages::{Asked, LIMITS, SUBPROTOCOL};
 use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The longest pause between attempts to reach a disconnected peer. Such a peer is usually just offline. A restored node might need a
-/// parcel from the peer, and so retries sooner.
+/// The longest pause between attempts to reach a disconnected peer. Such a peer is usually just offline. If this node was restored from a
+/// backup, it might need a parcel from the peer. It then retries sooner.
 const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 
 /// The shorter limit that a restored node uses in place of [`LONGEST_VISIT_PAUSE`].
@@ -94,8 +94,8 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that needed no proof
-    /// from us. They need no further visit.
+    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that answered and lacked
+    /// none of our proofs. Only the other nodes need another visit.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary host needs an index for each node. That host knows no other
@@ -111,8 +111,7 @@ impl RecoveryProtocol {
         let inform = async |node: &PeerConfig| {
             let connection = reach(&host, node.index).await?;
             let response = self.exchange_proofs(connection, &node.public_key).await?;
-            // `exchange_proofs` has just sent the requested proofs that we hold. If there were any, visit the node again to check that they
-            // arrived.
+            // If we hold proofs that the node wants, `exchange_proofs` has just sent them. Visit the node again to check that they arrived.
             let wanted_by_node = &response.unsettled;
             let needs_another_visit = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
             if needs_another_visit { None } else { Some(node.public_key) }

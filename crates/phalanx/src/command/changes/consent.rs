@@ -29,8 +29,8 @@ use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
 use crate::terminal;
 
-/// How many hex digits of a suggestion's hash are needed to identify it safely. An attacker cannot compute a second suggestion that matches
-/// in this many leading digits.
+/// The number of leading hex digits that safely identify a suggestion. An attacker cannot compute a second suggestion whose hash starts
+/// with the same digits.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
 /// A change that this node has checked and can carry out. Includes the text to show to the operator.
@@ -411,7 +411,8 @@ impl CheckedChange {
         }
         if let Some(approval) = approval {
             pending_changes.stored.store_approval(&approval, &signatures)?;
-            // If the change exits validators, an earlier `exit drop` may have left notes that forbid those exits. Delete the notes.
+            // The change may include validator exits. An earlier `exit drop` may have left notes that forbid those exits, so delete the
+            // notes.
             let partial_exits = ExitStore::partial(&pending_changes.node.data());
             for (key, exit) in entry.content().exits(&pending_changes.lock) {
                 partial_exits.want_again(&key, exit.epoch);
@@ -458,7 +459,8 @@ impl CheckedChange {
             // Any other change needs no signatures of key shares.
             (None, _) => Vec::new(),
         };
-        // For exit files, encrypt the signatures to the suggestion's author, so that not even our own node can read them.
+        // If the suggestion asks for exit files, encrypt the signatures with the key of its author. Then not even our own node can read
+        // them.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
             .context("the suggestion's key for the signatures is not valid: decline it")
@@ -551,9 +553,9 @@ fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,
 ) -> anyhow::Result<()> {
-    // A restored node waits until the other operators confirm that its key shares are current. Refuse a ceremony during that wait. A
-    // ceremony could remove an operator who has not confirmed yet. The wait would then end early, and the node might sign with expired
-    // shares.
+    // A restored node waits until the other operators confirm that its key shares are current. A ceremony could end that wait early, by
+    // removing an operator who has not confirmed yet. The node might then sign with expired shares. So refuse ceremonies while the node
+    // waits.
     ensure!(
         !node.data().node_state().waits_after_restore(),
         "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"

@@ -130,7 +130,7 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     if !path.exists() {
         return Ok(());
     }
-    // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so fail if it is unreadable.
+    // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so an unreadable lock is an error.
     let lock = cluster_files::load_lock(path)
         .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {

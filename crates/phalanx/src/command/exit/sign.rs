@@ -186,8 +186,8 @@ async fn deliver_exit(
     submitted.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
-    // After `exit drop`, the running node ignores this submission as a duplicate. So this command stores the exit on disk itself. The node
-    // may need a restart before it publishes the exit.
+    // If `exit drop` has cancelled this exit earlier, the running node ignores the new submission as a duplicate. So this command stores
+    // the exit on disk itself. The node may need a restart before it publishes the exit.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(

@@ -81,8 +81,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows the changes and asks for confirmation. `--yes` skips the question. Without a terminal, the changes count as confirmed. Going back
-/// to a former fee recipient is the exception: without a terminal, it requires `--yes`.
+/// Shows the changes and asks for confirmation. The question is skipped with `--yes`, or if there is no terminal. But a return to a former
+/// fee recipient always needs either an answer or `--yes`.
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

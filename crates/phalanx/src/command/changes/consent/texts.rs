@@ -56,7 +56,7 @@ pub(super) fn describe_group(group: &NewValidators) -> String {
     )
 }
 
-/// Returns a warning if the withdrawal address of the new validators is not used by any existing validator.
+/// Returns a warning if no existing validator has the same withdrawal address as the new validators.
 pub(super) fn unknown_withdrawal_warning(
     pending_changes: &PendingChanges<'_>,
     group: &NewValidators,
