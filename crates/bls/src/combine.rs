@@ -139,6 +139,7 @@ impl<'a> Combination<'a> {
         let mut candidates = self.combine_partials(&all_tasks, PartialStatus::Untested);
         let mut failed = Vec::new();
         let mut entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
+        // `Some` says whether all results are valid. `None` means that the subgroup check has failed.
         let verdict_if_in_subgroup = self.verifier.check_subgroup_and_verify_all(&entries);
         let are_valid = if let Some(verdict) = verdict_if_in_subgroup {
             verdict

@@ -95,7 +95,8 @@ impl Lagrange {
                 let digits: Vec<Digits> = weights.iter().map(|weight| Digits::of(*weight)).collect();
                 let doublings = digits.iter().map(Digits::length).max().unwrap_or(0);
                 let additions: u32 = digits.iter().map(Digits::count).sum();
-                doublings + additions + if *denominator == 1 { 0 } else { DIVISION_COST }
+                let division = if *denominator == 1 { 0 } else { DIVISION_COST };
+                doublings + additions + division
             }
             Lagrange::Wide { weights } => (weights.len() as u32 + 1) * DIVISION_COST,
         }
@@ -158,8 +159,8 @@ fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
     let mut common_denominator: i64 = 1;
     for place in places {
         let (numerator, denominator) = fraction(target, *place, places)?;
-        common_denominator = common_denominator
-            .checked_mul(denominator / greatest_common_divisor(common_denominator, denominator))?;
+        let missing_factor = denominator / greatest_common_divisor(common_denominator, denominator);
+        common_denominator = common_denominator.checked_mul(missing_factor)?;
         fractions.push((numerator, denominator));
     }
     let weights = fractions
@@ -198,6 +199,7 @@ fn greatest_common_divisor(left: i64, right: i64) -> i64 {
 
 /// Computes Σ weightᵢ·pointᵢ by double-and-add from the highest bit down. All terms share the doublings.
 fn sum<C: Curve>(weights: &[i64], points: &[C::Affine]) -> C::Projective {
+    // Each weight is written in the binary digits -1, 0 and 1. A digit 1 adds the point, and a digit -1 adds the negated point.
     let terms: Vec<(Digits, C::Affine, C::Affine)> = weights
         .iter()
         .zip(points)
@@ -243,8 +245,8 @@ impl Digits {
     /// Converts an integer to signed digits. Uses the non-adjacent form (NAF) if it has fewer non-zero digits than plain binary.
     fn of(value: i64) -> Digits {
         let magnitude = value.unsigned_abs();
-        // Write the magnitude n as (3n − n) / 2, and subtract bit by bit. The digit is +1 where only 3n has a set bit. It is −1 where only
-        // n has a set bit. The shift divides by two. The result is the NAF.
+        // To get the NAF of the magnitude n, compute (3n − n) / 2. Subtract bit by bit, without borrowing. A digit is +1 where only 3n has
+        // a set bit, and −1 where only n has one. The shift then divides by two.
         let tripled = 3 * magnitude;
         let differing_bits = magnitude ^ tripled;
         let plus = (tripled & differing_bits) >> 1;

@@ -46,8 +46,8 @@ impl SecretKey {
 
     /// Creates a key from a little-endian integer of any length, modulo the group order.
     ///
-    /// Test chains use this function for the consensus specifications' "interop keys", which derive from the SHA-256 hash of a validator's
-    /// index.
+    /// Test chains use this function to create the "interop keys" of the consensus specifications. For an interop key, `bytes` is the
+    /// SHA-256 hash of the validator's index.
     ///
     /// # Errors
     /// [`Error::SecretKey`]: the integer is zero or another multiple of the group order.

@@ -131,8 +131,9 @@ impl fmt::Debug for PartialSignature {
 /// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
 /// same shares.
 ///
-/// This function interpolates the expected signature from the list, if that is cheaper than decoding. If the expected bytes equal the given
-/// bytes, decoding is skipped. In a cluster of four, interpolating is four times as fast as decoding.
+/// Any `threshold` signatures of a message determine the signatures of all other shares. So this function interpolates the expected
+/// signature of `share`, if that is cheaper than decoding. If the expected signature encodes to the given bytes, decoding is skipped. In a
+/// cluster of four, interpolating is four times as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

@@ -93,7 +93,8 @@ impl Board {
         entries
     }
 
-    /// Returns the operators' reports. Each report says that a change has produced a new lock. The change with the most reports comes last.
+    /// Returns the operators' reports. Each report says that a change has produced a new lock. The reports are grouped by change, and the
+    /// change with the most reports comes last.
     ///
     /// The order matters if an operator has reported several changes, because [`Ends`] keeps only that operator's last report.
     pub fn reports(&self) -> Vec<Statement> {
@@ -124,8 +125,8 @@ impl Board {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
         let is_asked = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
-        // A restored node can get its signed approval back from a peer, so that approval alone is not enough. The operator must also have
-        // approved on this machine. `has_consent` says whether the local disk has a record of that.
+        // An approval counts only if the operator gave it on this machine. The signed approval does not prove that, because a restored node
+        // can get it back from a peer. So also require `has_consent`, the record on the local disk.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
         accepts_answers && is_asked && !has_answered
@@ -201,16 +202,17 @@ impl Board {
         Ok(())
     }
 
-    /// Whether this node's operator is committed to `entry`. A commitment makes `proposed` wait if the two changes conflict.
+    /// Whether this node's operator is committed to the change in `entry`. If so, and if the two changes conflict, the `proposed` change
+    /// has to wait.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
         if is_our_current_ceremony {
-            // A node takes part in only one ceremony at a time.
+            // A change of the lock needs a ceremony of its own, but a node takes part in only one ceremony at a time.
             if proposed.changes_lock() {
                 return true;
             }
-            // Other changes wait while the ceremony runs, and after it succeeds.
+            // A change that keeps the lock waits while our ceremony runs (`Agreed`), and after the ceremony has succeeded (`Done`).
             return matches!(state, State::Agreed | State::Done);
         }
         match state {
@@ -364,8 +366,8 @@ impl Board {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // If our operator suggested the exit files, the node must not send the signatures. Instead, the operator's CLI command first writes
-        // the files and then sends the signatures.
+        // A suggestion with a recipient asks for signed exits as files. If our own operator made such a suggestion, the node must not send
+        // the signatures. The operator's CLI command sends them, after it has written the files.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
             return false;
@@ -410,8 +412,8 @@ impl Board {
         let has_valid_lifetime =
             expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime));
         let is_timely = !is_dated_ahead && has_valid_lifetime && !is_past_retention(suggestion, now);
-        // Skip these checks if this node has already begun the suggestion's ceremony. The node must be able to load that suggestion again
-        // after a restart.
+        // If this node has already begun the suggestion's ceremony, it must be able to load the suggestion again after a restart. In that
+        // case, enforce neither the times nor the quota.
         if self.ceremony != Some(id) {
             if !is_timely {
                 return Err(Refusal::Time);

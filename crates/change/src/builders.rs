@@ -30,8 +30,8 @@ impl BuilderReport {
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` returns an input of up to 32 bytes without hashing it, which would expose the secret data. The `DOMAIN` prefix makes
-        // the input longer than 32 bytes.
+        // A proposer signs a builder's `data` to authenticate its requests to that builder. The data can be secret. So peers must see only
+        // its hash. But `hash_bytes` does not hash an input of 32 bytes or fewer. The `DOMAIN` prefix makes the input longer than that.
         BuilderReport { list, data_hash: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -49,8 +49,9 @@ impl PeerReports {
         self.reports.insert(peer, report);
     }
 
-    /// Returns the newest valid list of builders that is newer than `own`. A list counts only if f + 1 or more peers report it. Even if f
-    /// is 0, two peers are required. So no single peer can make the cluster trust a builder.
+    /// Returns the newest valid list of builders that is newer than `own`. A list counts only if at least f + 1 peers report it, where f is
+    /// the number of faulty nodes that the cluster tolerates. The minimum is two peers, so that no single peer can make the cluster trust a
+    /// builder.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);

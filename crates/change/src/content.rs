@@ -161,7 +161,8 @@ impl Content {
 
     /// For an exit or a fee change, returns the positions of the affected validators in the cluster lock.
     ///
-    /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the same order.
+    /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the order of the returned
+    /// positions.
     pub fn validator_positions(&self) -> Vec<u32> {
         match self {
             Content::Fees { groups, .. } => {
@@ -290,8 +291,9 @@ impl Content {
         Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
 
-    /// Checks a change, and returns who has to approve it. `created` is the time of the suggestion, in Unix seconds. A ceremony needs the
-    /// approval of every operator who contributes key shares. Any other change needs the approval of a threshold of the operators.
+    /// Checks a change, and returns who has to approve it. `created` is the time of the suggestion, in Unix seconds. A change with a
+    /// ceremony needs the approval of every *dealer*: an operator who contributes key shares. Any other change needs the approval of a
+    /// threshold of the operators.
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.

@@ -135,8 +135,8 @@ struct StoredLock {
 }
 
 impl Reports {
-    /// Returns the proven [`End`] of `lock`. A proof needs f + 1 matching reports. A cluster of three or more nodes always needs at least
-    /// two reports.
+    /// Returns the change that has replaced `lock` (its [`End`]), if that change is proven. A proof needs f + 1 matching reports. In a
+    /// cluster of three or more nodes, it also needs at least two reports.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
         // A cluster of three nodes has f = 0, but must still require two reports. Otherwise one stolen node key could stop the other two
         // nodes. Two reports are always possible, because every ceremony has at least two participants.
@@ -183,7 +183,8 @@ impl Reports {
 impl Ends {
     /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
-    /// Damaged data is skipped. Peers can resend a lost report, but only for a cluster lock that this node still knows.
+    /// The JSON lists the node's locks, each with the operators' reports that it was replaced. Damaged data is skipped. Peers can resend a
+    /// lost report, but only if this node still knows the report's lock.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -213,8 +214,8 @@ impl Ends {
 
     /// Drops the reports of an abandoned change, and ignores any that arrive later.
     ///
-    /// A proof needs f + 1 reports, and an abandoned change may already have f. If these reports still counted, one faulty operator could
-    /// complete the proof of a change that all others have given up.
+    /// A change counts as proven once f + 1 operators have reported it. An abandoned change may already have f reports. If those still
+    /// counted, one faulty operator could add the last report, and so prove a change that all others have given up.
     pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -252,11 +253,12 @@ impl Ends {
     /// A change that made new key shares takes precedence over a change that added validators.
     pub fn end(&self) -> Option<End> {
         let (present, present_reports) = self.present();
-        // Adding validators keeps the key shares, so older locks can have the same shares. Search the reports about those locks too.
+        // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
+        // lock. Search the reports about those locks too.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
         let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
-        // If the proofs name different last epochs, take the earliest, because it is the strictest limit on signing. `End` values are
-        // ordered by their last epoch.
+        // Each proof names the last epoch in which the shares may sign. `min` picks the proof with the earliest epoch, which is the
+        // strictest limit.
         let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
         replacement_of_shares.or_else(|| present_reports.proven_end(present))
     }
@@ -275,8 +277,8 @@ impl Ends {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the key shares of an earlier cluster lock. Those shares might still be current, because adding
-    /// validators changes the lock but keeps the shares.
+    /// Whether `announced` matches the key shares of an earlier cluster lock. A match does not prove that the shares were replaced: adding
+    /// validators makes a new lock, but keeps the existing shares.
     pub fn are_former_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let former_locks = &self.locks[1..];
@@ -284,14 +286,15 @@ impl Ends {
         former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs a report that the current lock was replaced.
+    /// Signs a report that the present lock was replaced by the change in `end`.
     ///
     /// A peer may still run an older lock, and can verify only a report about its own lock. So if the key shares were replaced too, this
     /// method also signs a report for every older lock with those shares.
     ///
     /// Returns whether any report is new.
     pub fn report(&mut self, end: End) -> bool {
-        if self.void.contains(&end.id) {
+        let is_change_abandoned = self.void.contains(&end.id);
+        if is_change_abandoned {
             return false;
         }
         let (present, _) = self.present();
@@ -328,8 +331,9 @@ impl Ends {
                 continue;
             };
             let Body::Changed { id, last_epoch } = report.body else { return Err(Refusal::Forged) };
+            let is_abandoned = self.void.contains(&id);
             let is_epoch_impossible = last_epoch.is_some_and(|epoch| epoch > LATEST_EPOCH);
-            if self.void.contains(&id) || is_epoch_impossible {
+            if is_abandoned || is_epoch_impossible {
                 continue;
             }
             let (lock, held_reports) = &self.locks[lock_index];
@@ -354,8 +358,8 @@ impl Ends {
         let mut is_new = false;
         for (lock_index, offered) in verified {
             let (lock, held_reports) = &mut self.locks[lock_index];
-            // We keep only one report per operator and kind. A false report could thus take the place of a true one and block a proof. So
-            // if the offered reports prove more than our stored reports, overwrite the stored ones.
+            // We store only one report per operator and kind. If a false report was stored first, it would keep out the true one and block
+            // a proof. So if the offered reports prove more than our stored reports, overwrite the stored ones.
             let is_stronger_proof = offered.proven(lock) > held_reports.proven(lock);
             for (report_key, report) in offered.by_key {
                 if is_stronger_proof || !held_reports.by_key.contains_key(&report_key) {
@@ -367,8 +371,8 @@ impl Ends {
         is_new
     }
 
-    /// Stores a suggestion to remove operators, but only if the stored reports prove that the removal was carried out. Returns whether the
-    /// suggestion is new.
+    /// Stores a suggestion that removes or replaces operators, but only if the operators' reports prove that it was carried out. Returns
+    /// whether the suggestion is new.
     pub fn add_removal(&mut self, statement: &Statement) -> bool {
         let Body::Suggestion(suggestion) = &statement.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -378,15 +382,15 @@ impl Ends {
         if self.removals.contains_key(&id) {
             return false;
         }
-        // Accept the suggestion only if enough operators have reported that its change was carried out.
+        // Find the lock that this suggestion has replaced. Enough operators must have reported that replacement.
         let replaced = self
             .locks
             .iter()
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
-        // The reports prove only the statement's ID, and the ID does not cover the signature. Without this check, a peer could send
-        // megabytes of junk as the signature.
+        // The reports prove only the statement's ID, and the ID does not cover the signature. So verify the signature too. Otherwise, a
+        // peer could make this node store megabytes of junk as the signature.
         if !statement.is_signed_by(author) {
             return false;
         }
@@ -438,8 +442,8 @@ impl Ends {
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of removed operators. These nodes may not know yet that they were removed. They are listed in a former lock, but
-    /// not in the present lock. A former lock counts only if there is proof that its key shares were replaced.
+    /// Returns the nodes of removed operators: the nodes that are in a former lock, but not in the present lock. A former lock counts only
+    /// if there is proof that its key shares were replaced. The returned nodes may not know yet that they were removed.
     pub fn removed_nodes(&self) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let former_nodes = self.locks_with_replaced_shares().flat_map(|lock| &lock.nodes);
@@ -457,8 +461,8 @@ impl Ends {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about a lock until it knows that the lock's key shares were replaced. A proven change may also have removed this
-    /// node's operator. Until the node knows whether that happened, it keeps asking about the present lock.
+    /// The node asks about a lock until it has proof that the lock's key shares were replaced. But the proof does not say whether the
+    /// change removed this node's operator. So the node keeps asking about the present lock until it knows that too.
     pub fn questions(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -481,19 +485,20 @@ impl Ends {
             return false;
         }
         let Some(proven_change) = self.end() else { return false };
-        // The removed operators are named only in the suggestion for the change. That suggestion may never arrive from a faulty peer, or
-        // from a peer on release 0.4.0. Without the suggestion, assume that this operator might have been removed.
+        // Only the suggestion for the change names the removed operators. A faulty peer, or a peer on release 0.4.0, may never send that
+        // suggestion. Without it, this node cannot rule out that its operator was removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed
     }
 
-    /// Returns the operators' reports about the `asked` locks, as many as fit in one message.
+    /// Returns the operators' signed reports that the `asked` locks were replaced, as many as fit in one message.
     pub fn reports(&self, asked: &[Root]) -> Vec<Statement> {
-        let known = asked
-            .iter()
-            .take(MAX_ASKED_LOCKS)
-            .filter_map(|hash| self.locks.iter().find(|(lock, _)| lock.hash == *hash));
-        known.flat_map(|(_, held_reports)| held_reports.statements()).take(MAX_REPORTS_PER_MESSAGE).collect()
+        let find_lock = |hash: &Root| self.locks.iter().find(|(lock, _)| lock.hash == *hash);
+        let known_locks = asked.iter().take(MAX_ASKED_LOCKS).filter_map(find_lock);
+        known_locks
+            .flat_map(|(_, held_reports)| held_reports.statements())
+            .take(MAX_REPORTS_PER_MESSAGE)
+            .collect()
     }
 
     /// Returns the nodes of the present lock, followed by the nodes of former locks. Leaves out duplicates and this node itself.

@@ -120,7 +120,7 @@ impl Question {
         }
     }
 
-    /// The asking node accepts at most `PER_AUTHOR` suggestions from each author. Returns the authors that have reached this limit.
+    /// Returns the authors from which the asking node accepts no more suggestions. The limit is `PER_AUTHOR` suggestions per author.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
         for signers_by_kind in self.has.values() {

@@ -95,8 +95,8 @@ impl ExitRecord {
     ///
     /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Merge holders with the same description, such as all former operators. A description includes a number of validators, which must
-        // not affect the merging. So pass 0 for every holder.
+        // Group the holders by their sentence, which is the same for all former operators. A sentence also includes a count of validators.
+        // That count must not split a group, so it is 0 in the map's keys.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -135,7 +135,8 @@ impl Holder {
         }
         // If we have signed, or enough other operators have, the author may already hold fully signed exits.
         let other_signers = signers.iter().filter(|signer| **signer != entry.author).count();
-        let can_author_complete = other_signers + 1 >= entry.needed.count;
+        let signers_with_author = other_signers + 1;
+        let can_author_complete = signers_with_author >= entry.needed.count;
         let must_record = can_author_complete || have_i_signed;
         if !must_record {
             return None;

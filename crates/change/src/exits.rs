@@ -13,8 +13,8 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two [`Dropped`] notes that would mark this exit as cancelled. One note names the exit's epoch. The other covers all exits of
-/// the validator.
+/// Builds the two [`Dropped`] notes that can mark a validator's exit as cancelled. The first cancels only the exit for `epoch`. The second
+/// cancels all exits of the validator.
 ///
 /// The caller checks whether either note is stored. If the operator later signs or approves the exit, the caller deletes both notes.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {

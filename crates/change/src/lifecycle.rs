@@ -12,6 +12,7 @@
 //!
 //! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
 
+mod copies;
 mod facts;
 mod judgements;
 mod shares;
@@ -19,25 +20,21 @@ mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eth::{Epoch, Root, Slot, Spec};
+use eth::{Epoch, Slot, Spec};
 use qbft::{PeerIndex, Time};
 
 pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
+use self::judgements::Comparison;
 pub use self::judgements::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, RestoredShares, Retention};
-use self::judgements::{Comparison, Holder};
 pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
 use crate::end::SharesTag;
 use crate::node_state::Phase;
-use crate::parcel::recipients_hash;
 use crate::switch::{self, MAX_POSTPONEMENTS};
 
 /// The delay before the node tells its operator that peers have other key shares, in milliseconds. The peers must keep reporting those
 /// shares for the whole delay.
 const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
-
-/// For how many epochs an operator's attestation counts as evidence that its key shares work.
-const ATTESTED_EPOCHS: u64 = 2;
 
 /// The lifecycle state of one node process, which runs one cluster lock.
 #[derive(Debug)]
@@ -129,7 +126,8 @@ impl Lifecycle {
     /// Tells the ledger to refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both
     /// sign in one epoch.
     ///
-    /// The last epoch comes from the operators' reports or from a recovered next lock. The ledger is told only when that epoch changes.
+    /// The last epoch has two sources. One is the operators' proof that the shares were replaced. The other is the next cluster lock, if it
+    /// was recovered from a backup or a peer. The ledger is told only when a source gives a new value.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.ends.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -139,8 +137,8 @@ impl Lifecycle {
         }
         self.sent_proven_expiry = proven_expiry;
 
-        // If the ledger was backed up before the ceremony, it does not know the last epoch of the key shares. Take that epoch from the
-        // recovered next lock.
+        // A restored ledger may be older than the ceremony that replaced the key shares. It then does not know their last epoch. Take that
+        // epoch from the recovered next lock.
         let mut recovered_expiry = None;
         if let Some(next) = &facts.disk.next
             && facts.disk.node_state.phase == Phase::RecoveredLock
@@ -165,8 +163,8 @@ impl Lifecycle {
         if !facts.slashed.is_empty() && !are_all_stored {
             step.actions.push(Action::StoreBrake(facts.slashed.clone()));
         }
-        // Send the stored brake even if the engine has already halted. A recording of the engine's inputs may have started after the halt.
-        // Replaying that recording must halt the engine too.
+        // Send the stored brake even if the engine has already halted. A recording of the engine's inputs may have started after the halt,
+        // and so lack its cause. Sending the brake puts it into the recording, so that a replay halts too.
         if let Some(stored) = stored
             && *stored != self.brake_sent_to_engine
         {
@@ -177,8 +175,10 @@ impl Lifecycle {
 
     /// Classifies the lock that a peer runs, relative to this node's lock.
     fn classify_peer_lock(&self, operator: &Operator, facts: &Facts<'_>) -> PeerLock {
-        if let Some(announced) = differing_shares(operator, facts.disk) {
-            if facts.ends.are_former_shares(announced) {
+        if let Some(peer_shares) = differing_shares(operator, facts.disk) {
+            // `facts.ends` lists this node's earlier locks. A match with the key shares of one of those locks is enough. No proof of a
+            // replacement is needed.
+            if facts.ends.are_former_shares(peer_shares) {
                 return PeerLock::FormerShares;
             }
             return PeerLock::OtherShares;
@@ -200,6 +200,7 @@ impl Lifecycle {
         let me = self.me;
         for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != me) {
             let peer_lock = self.classify_peer_lock(operator, facts);
+            // `self.differing` holds, for each peer with a different lock, the slot in which the mismatch began.
             match peer_lock {
                 PeerLock::Unknown => {}
                 PeerLock::Same => {
@@ -247,9 +248,8 @@ impl Lifecycle {
     /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
     /// key shares.
     ///
-    /// The restored shares might have expired since the backup. Peers might then be attesting with newer shares. So doubt a peer if it has
-    /// stored an expiry, or has not reported yet. Doubt no peer if our own ledger has stored the expiry, because the ledger then enforces
-    /// it.
+    /// The restored shares might have expired since the backup. A peer that has stored an expiry might already attest with newer shares, so
+    /// that peer is doubted. But if our own ledger has stored the expiry, the ledger enforces it. Then no peer is doubted.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -274,7 +274,8 @@ impl Lifecycle {
         if !self.is_restored {
             return;
         }
-        // `has_promised` means that the peer knows a last epoch for its key shares. So a ceremony might have replaced our key shares.
+        // `has_promised` means that the peer's key shares stop signing after some last epoch. A ceremony sets that epoch when it replaces
+        // the shares. So such a peer is a sign that our restored shares might have been replaced too.
         let peers_with_last_epoch = facts
             .operators
             .iter()
@@ -306,98 +307,6 @@ impl Lifecycle {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
-    /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
-    /// store.
-    fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
-        // If the next lock is unreadable, the peers' parcels for that lock would wrongly look outdated. So delete nothing.
-        if is_next_lock_unreadable(facts.disk) {
-            return;
-        }
-        let Disk { node_state, parcels, .. } = facts.disk;
-        let next_lock = facts.disk.next.as_ref().map(|next| &next.lock);
-        let next_summary = next_lock.map(|lock| &lock.summary);
-        let are_all_still_needed =
-            parcels.iter().all(|label| label.is_kept(parcels, &self.present.summary, next_summary));
-        if !are_all_still_needed {
-            step.actions.push(Action::SweepParcels);
-        }
-        // The keystores of a recovered lock might not exist until the switch, so do not seal a parcel yet.
-        if node_state.phase == Phase::RecoveredLock {
-            return;
-        }
-        for lock in next_lock.into_iter().chain([&self.present]) {
-            self.request_parcel_if_needed(lock.summary.hash, facts.disk, step);
-        }
-    }
-
-    /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
-    ///
-    /// The parcel is encrypted to the public keys of backups, so adding or discarding a backup can make the parcel outdated. Backups of
-    /// `lock` itself are normally not among the recipients.
-    fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
-        let node = self.present.summary.nodes.get(usize::from(self.me.0));
-        let existing =
-            disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
-        // A discarded backup can still decrypt an earlier parcel, so that parcel must be overwritten. If only backups of `lock` remain, the
-        // new parcel is encrypted for them.
-        let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
-        let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
-        if recipients.is_empty() {
-            return;
-        }
-        let is_up_to_date = existing.is_some_and(|label| label.recipients == recipients_hash(&recipients));
-        if !is_up_to_date {
-            let recipients = recipients.into_iter().map(str::to_owned).collect();
-            step.actions.push(Action::Keys(KeyAction::Seal(lock, recipients)));
-        }
-    }
-
-    /// Deletes the recovery secret once the restore is complete and at least `threshold` nodes use the present lock.
-    fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
-        let peers_with_same_lock =
-            step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
-        // This node runs the lock too.
-        let nodes_with_same_lock = peers_with_same_lock + 1;
-        let Disk { node_state, has_secret, .. } = facts.disk;
-        let is_lock_replaced = facts.ends.end().is_some();
-        let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
-        // A node counts as restored only until it has passed the checks that follow a restore.
-        let are_checks_pending = node_state.is_restored();
-        let is_restore_complete = is_lock_current && !are_checks_pending;
-        if *has_secret && is_restore_complete && nodes_with_same_lock >= self.present.threshold {
-            step.actions.push(Action::Keys(KeyAction::ForgetSecret));
-        }
-    }
-
-    /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
-    fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
-        let former_last_epochs: &[Option<Epoch>] = &facts.disk.former;
-        // Former key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete
-        // nothing.
-        if former_last_epochs.iter().any(Option::is_none) {
-            return;
-        }
-        let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
-        let current_epoch = self.epoch(facts);
-        let to_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
-            let has_recent_attestation = operator
-                .attested_in
-                .is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= current_epoch.0);
-            let is_me = peer == self.me;
-            let lock = if is_me { PeerLock::Same } else { self.classify_peer_lock(operator, facts) };
-            let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
-            // Without active validators, no attestation can prove that the new shares work.
-            let has_attested = if facts.is_idle { None } else { Some(has_recent_attestation) };
-            (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
-        };
-        let holders = facts.operators.iter().map(to_holder).collect();
-        let retention = Retention::judge(&holders, latest_last_epoch, current_epoch);
-        if retention == Retention::Delete {
-            step.actions.push(Action::Keys(KeyAction::DeleteFormer));
-        }
-        step.findings.retention = Some(retention);
-    }
-
     /// Restarts the node with the next lock. This restart is called the *switch*. The node restarts only once the next lock is verified and
     /// the switch is due.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
@@ -410,8 +319,8 @@ impl Lifecycle {
             self.prepare_handover(next, last_epoch, facts, step);
             self.poll_last_duties(last_epoch, facts, step)
         } else if is_recovered && facts.disk.is_ceremony_over {
-            // The lock was recovered and only adds validators. The peers switched long ago, so this node need not wait for its
-            // turn to switch.
+            // The next lock only adds validators, and nodes normally take turns to switch to such a lock. But this node has recovered the
+            // lock after its peers switched, so it need not wait.
             true
         } else {
             self.schedule_added_validators(next, facts, step)
@@ -483,9 +392,11 @@ impl Lifecycle {
         let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
-            // The cluster cannot reach the threshold without this node, even if all peers are up. So postponing the restart cannot help.
+            // The cluster cannot reach the threshold without this node, even if all peers are up. Postponing cannot help, so mark all
+            // postponements as used up.
             first_turn.postponements = MAX_POSTPONEMENTS;
         }
+        // Keep the turn that an earlier call has planned, if there is one.
         let mut turn = self.restart.unwrap_or(first_turn);
         let is_due = self.poll_turn(&mut turn, next_own_slot, facts, step);
         if is_due {
@@ -504,7 +415,7 @@ impl Lifecycle {
         if !has_slot_begun {
             return false;
         }
-        // The decision below needs fresh reports from the peers. So once per turn, ask the peers whether they can sign.
+        // Whether to postpone the restart depends on which peers can sign right now. So ask the peers, once per turn.
         if !turn.has_asked {
             turn.has_asked = true;
             step.actions.push(Action::AskPeers);
@@ -555,8 +466,8 @@ fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash of the peer's key shares, if it differs from ours.
 ///
-/// After `phalanx edit`, a peer may run a second node with the new shares. Their hash, `peer.second_shares`, is returned only if our node
-/// has missed the edit.
+/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those new shares. That hash
+/// is returned only if our node has missed the edit.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -578,7 +489,8 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the next key shares take over. Returns `None` if the node has no next key shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The operators' reports give the last epoch of the old shares. If they give none, use the epoch in the ledger.
+        // The next lock cannot be read, so take the old shares' last epoch from the operators' reports (`ends`). If the reports give no
+        // epoch, use the last epoch that the ledger has stored (`promised`).
         return facts.ends.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch

@@ -111,8 +111,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the ledger is trusted. Returns `None` once the first slot of these key shares has ended. Until then, the
-    /// node can skip the rollback check, because unused shares have signed nothing.
+    /// Returns the time from which the ledger is trusted without a rollback check. The check can be skipped because these key shares have
+    /// signed nothing yet. That exception ends with the shares' first slot. After that slot, this returns `None`.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -205,7 +205,8 @@ impl NodeState {
         if has_unfinished_check {
             return Watch::GoesOn;
         }
-        // The old key shares were attesting until just now. The check would mistake their attestations for a doppelganger's.
+        // With new key shares, the old shares were attesting until just now. The check would mistake those attestations for a
+        // doppelganger's.
         if has_new_shares {
             return Watch::Needless;
         }

@@ -58,13 +58,13 @@ impl Generation {
         // A generation's key shares start to sign after its `last_old_epoch`. So a higher epoch means newer shares. For the first
         // generation, `last_old_epoch` is `None`.
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
-        // The key shares in the parcel must start to sign only after ours expire. If we do not know when ours expire, skip this check.
+        // The key shares of `self` must start to sign only after the present shares expire. Skip this check if that expiry is unknown.
         let is_free_of_overlap = present_expiry.is_none_or(|expiry| self.last_old_epoch >= Some(expiry));
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses the newest usable parcel for a restored node. `offered` lists the restored node's parcels that one peer has stored. A parcel
-    /// is an encrypted copy of key shares.
+    /// Chooses the newest usable parcel for a restored node. A *parcel* is an encrypted copy of a node's key shares, stored by a peer.
+    /// `offered` lists the parcels that one peer holds for the restored node.
     ///
     /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer parcel nor a proof that this lock was
     /// replaced.
@@ -127,8 +127,9 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
     /// stole such a backup could otherwise open the parcel, and so bypass the passphrase.
     ///
-    /// There is one exception. If all backups of other locks were discarded, they can still open an existing parcel. So that parcel must be
-    /// replaced. The new parcel is then encrypted to the backups of `lock`, because no others remain.
+    /// There is one exception: a parcel already exists, and the keys of all backups of other locks have been dropped from this list. Those
+    /// backups can still open the existing parcel, so it must be replaced. The new parcel is encrypted to the backups of `lock`, because no
+    /// others remain.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
@@ -172,7 +173,8 @@ impl Label {
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         let is_senders_only_backup = present.nodes.contains(&self.node) && !is_replaced;
-        self.is_of(present) || next.is_some_and(|next| self.is_of(next)) || is_senders_only_backup
+        let is_for_present_or_next_lock = self.is_of(present) || next.is_some_and(|next| self.is_of(next));
+        is_for_present_or_next_lock || is_senders_only_backup
     }
 
     /// Whether the parcel belongs to this lock, and to one of the lock's operators.

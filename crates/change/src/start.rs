@@ -45,7 +45,8 @@ pub fn first_action(
     let is_due = match next.last_epoch {
         // While the current epoch is unknown, the old shares do not count as expired.
         Some(last) => now.is_some_and(|epoch| epoch > last),
-        // The next lock only adds validators, so the present shares do not expire.
+        // The next lock only adds validators, so the present shares do not expire. Wait only for the end of the ceremony, because the peers
+        // may need this node's messages until then.
         None => next.is_ceremony_over,
     };
     // An interrupted switch leaves a mix of old and new files, so it must be finished before the node can run.

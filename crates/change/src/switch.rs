@@ -47,7 +47,7 @@ pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
     Epoch(next + epochs_to_wait)
 }
 
-/// Returns this node's next slot after `now` for a restart that keeps the same lock. Nodes take turns, two slots apart.
+/// Returns the first slot after `now` in which it is this node's turn to restart. The turns of the nodes are two slots apart.
 pub fn own_slot(me: PeerIndex, nodes: usize, now: Slot) -> Slot {
     let cycle_slots = 2 * nodes as u64;
     let own_offset = 2 * u64::from(me.0);

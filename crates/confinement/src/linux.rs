@@ -128,7 +128,8 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
     restrict_file_access(&places)?;
-    // Keep the descriptors open. Otherwise the kernel could evict a `/proc` entry in `readable`, and its Landlock rule with it.
+    // `readable` may include a `/proc` entry. If nothing holds that entry open, the kernel can evict it from memory, and its Landlock rule
+    // is lost. So keep the descriptors open forever.
     std::mem::forget(places);
     filter::apply()
 }
@@ -149,6 +150,7 @@ pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -
     let child = match unsafe { libc::fork() } {
         -1 => return Err(io::Error::last_os_error()),
         0 => {
+            // This is the child. The `prctl` call makes the kernel kill the child when the parent ends.
             drop(broker_end);
             // SAFETY: the call takes only integers.
             unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };

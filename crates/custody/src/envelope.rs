@@ -32,8 +32,8 @@ impl EnvelopeKey {
 
     /// Encrypts signatures into an envelope. Returns `None` if `recipient` is not a valid public key.
     ///
-    /// The returned values are not signatures. They are pieces of the ciphertext. Each piece is as long as a signature, so that the nodes
-    /// can relay it.
+    /// Despite their type, the returned values are pieces of the ciphertext. Each piece is as long as a signature, so that the nodes can
+    /// relay it like one.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;
@@ -41,9 +41,10 @@ impl EnvelopeKey {
         for signature in signatures {
             writer.write_all(&signature.0).ok()?;
         }
-        let file = writer.finish().ok()?;
-        let length = u32::try_from(file.len()).ok()?;
-        let mut bytes = [&length.to_be_bytes(), &file[..]].concat();
+        let ciphertext = writer.finish().ok()?;
+        // Put the length in front of the ciphertext, and pad with zeros to a whole number of pieces.
+        let length = u32::try_from(ciphertext.len()).ok()?;
+        let mut bytes = [&length.to_be_bytes(), &ciphertext[..]].concat();
         bytes.resize(bytes.len().next_multiple_of(size_of::<SignatureBytes>()), 0);
         Some(signatures_in(&bytes))
     }

@@ -45,8 +45,8 @@ impl CustodyHandle {
         let Some(spec) = self.spec.get() else { return results };
         let messages = OrderedMessage::all(messages, spec);
 
-        // Validators with the same message form one group. `to_sign` describes the groups for the request. `destinations` remembers each
-        // group's signing root, and its positions in `results`.
+        // Group the validators that sign the same message. `to_sign` holds each group's message and keys, and is sent as the request.
+        // `destinations` holds each group's signing root, and the positions in `results` where the group's signatures belong.
         let mut to_sign = Vec::new();
         let mut destinations = Vec::new();
         for ((signing_root, _), positions) in group_equal_messages(&messages) {
@@ -56,7 +56,7 @@ impl CustodyHandle {
                 to_sign.push((reduced, keys));
                 destinations.push((signing_root, positions));
             } else {
-                // Refuse these: a running node never signs a registration or a deposit.
+                // The message is a registration or a deposit. A running node never signs those.
                 for (position, key) in positions.into_iter().zip(keys) {
                     results[position] = Err(SignerError::NotPermitted { key });
                 }
@@ -72,9 +72,9 @@ impl CustodyHandle {
             for (position, outcome) in positions.into_iter().zip(outcomes) {
                 let key = messages[position].key();
                 results[position] = match (outcome, hashed_root.clone()) {
-                    (Ok(Point(signature)), Some(message)) => {
+                    (Ok(Point(signature)), Some(hashed_root)) => {
                         let bytes = SignatureBytes(signature.to_bytes());
-                        Ok(OwnSignature { key, bytes, signature, message })
+                        Ok(OwnSignature { key, bytes, signature, message: hashed_root })
                     }
                     (Err(Denial::NotPermitted), _) => Err(SignerError::NotPermitted { key }),
                     _ => Err(SignerError::NoShare { key }),
@@ -86,10 +86,10 @@ impl CustodyHandle {
 
     /// Returns what the ledger would answer now for each item of the request, without recording anything.
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Refusal>> {
-        let items = request.items.len();
+        let item_count = request.items.len();
         match (self.ask)(Request::Check(request)).await {
             Some(Answer::Checked(verdicts)) => verdicts,
-            _ => vec![Err(Refusal::LedgerClosed); items],
+            _ => vec![Err(Refusal::LedgerClosed); item_count],
         }
     }
 
@@ -165,8 +165,9 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// A `Signed::BlockRoot` has the same signing root as the full block, but must never be signed. The `bool` in the map key
-/// (`can_be_in_permit`) puts the two into different groups.
+/// The map key is the signing root, and whether a permit can list the message. The root alone is not enough: a `Signed::BlockRoot` has the
+/// same signing root as the full block, but must never be signed. No permit can list a `BlockRoot`, so it never joins the full block's
+/// group.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

@@ -52,8 +52,7 @@ pub fn execute<S: Store>(
 ) -> Result<Reply, slashing::Error> {
     let slots_per_epoch = clock.slots_per_epoch;
     Ok(match command {
-        // Check that no ceremony has replaced the key shares. Such a ceremony leaves a *promise* in the ledger: the last epoch in which the
-        // shares may sign.
+        // Check that no ceremony has replaced the key shares. Such a ceremony would have left a promise in the ledger.
         Command::Unchanged => require_no_promise(ledger),
         Command::SignedUpTo => match ledger.handover() {
             Some(promise) => already_promised(promise.last_epoch),
@@ -78,7 +77,8 @@ pub fn execute<S: Store>(
 /// Like [`execute`], but used once there is proof that the cluster lock was replaced. The last signing epoch of the key shares is then
 /// permanent.
 ///
-/// `Release` reports success, but changes nothing. `Promise(last)` replies `Late` if the shares have signed after `last`.
+/// So `Release`, which normally cancels that last epoch, reports success but changes nothing. `Promise(last)` asks the ledger to sign
+/// nothing after epoch `last`. It replies `Late` if the shares have already signed in a later epoch.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -87,7 +87,7 @@ pub(crate) fn execute_after_expiry<S: Store>(
     let latest_signed_epoch = ledger.signed_up_to(clock.slots_per_epoch);
     match command {
         Command::Release => Ok(Reply::Done),
-        // `execute` would skip this check if the ledger already has this last epoch or an earlier one.
+        // If the ledger has already promised `last` or an earlier epoch, `execute` does not check for later signatures. So check here.
         Command::Promise(last) if latest_signed_epoch > last => Ok(Reply::Late(latest_signed_epoch)),
         _ => execute(ledger, command, clock),
     }
@@ -95,8 +95,9 @@ pub(crate) fn execute_after_expiry<S: Store>(
 
 /// Refuses if the ledger already has a last signing epoch.
 ///
-/// Each ceremony runs this check before it sets the last epoch. So if the ledger already has a last epoch, another ceremony has set it. Two
-/// ceremonies for one lock would make two sets of new shares with separate ledgers. The two sets could then sign conflicting messages.
+/// This check prevents a second ceremony for the same cluster lock. Two ceremonies would make two sets of new shares with separate ledgers,
+/// and the two sets could sign conflicting messages. A ceremony runs this check before it sets the last epoch. So an existing last epoch
+/// must come from another ceremony.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,

@@ -19,8 +19,8 @@ pub struct KeyCeremony {
 }
 
 impl KeyCeremony {
-    /// Begins a ceremony, or reopens it from its journal. Also returns the journal's entries. The caller must replay their inputs with
-    /// [`step`](KeyCeremony::step).
+    /// Begins a ceremony, or reopens it from its journal. Also returns the journal's entries, which record the ceremony's inputs so far.
+    /// The caller must replay those inputs with [`step`](KeyCeremony::step).
     ///
     /// The journal's first entry is the seed. If the seed has the wrong length, the ceremony cannot resume, and the result is `None`.
     ///

@@ -118,6 +118,7 @@ impl Keyring {
         let with_public_key =
             |secret: SecretKey| (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), secret);
         let secrets: BTreeMap<_, _> = secrets.into_iter().map(with_public_key).collect();
+        // `Keyring::new` expects a public key share for each validator. The validator's own public key stands in for it.
         let validators: Vec<_> = secrets.keys().map(|key| (*key, ShareKey(key.0))).collect();
         let keyring = Keyring { whole_keys: secrets.keys().copied().collect(), ..Keyring::new(&validators) };
         let mut held = keyring.secrets.write();
@@ -186,6 +187,7 @@ impl Keyring {
     /// Signs the messages, and returns one result per message. Messages with the same signing root are signed together, which is much
     /// faster.
     fn sign_all(&self, messages: &[OrderedMessage]) -> Signatures {
+        // Each result starts as `NoShare`. A signature replaces it if this node has the key share.
         let mut results: Signatures =
             messages.iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect();
         let mut by_root: BTreeMap<Root, Vec<(usize, GroupKey)>> = BTreeMap::new();

@@ -296,12 +296,13 @@ impl State<'_> {
                 Row::Block { id: connection.last_insert_rowid(), validator, slot, signing_root }
             }
         };
+        // Add the new row to the digest, which is a checksum of the ledger's rows.
         self.digest.toggle(row);
         Ok(())
     }
 
-    /// Deletes each validator's records below its *floor*, and removes the deleted rows from the digest. The floor is a lower bound for
-    /// signing. It already forbids every message that conflicts with those records.
+    /// Deletes each validator's records below its *floor*, the validator's lower bound for signing. This is safe because the floor alone
+    /// forbids every message that conflicts with those records. Also removes the deleted rows from the digest.
     ///
     /// An attestation is deleted if its target is below the floor's target, and its source is at most the floor's source. The floor then
     /// forbids every vote that conflicts with the deleted attestation:

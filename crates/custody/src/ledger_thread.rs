@@ -120,8 +120,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Returns the current slot according to the system clock. If that clock was set back, this function uses the monotonic clock instead.
-    /// It then adds the elapsed time to the thread's start time.
+    /// Returns the current slot. The system clock may have been set back, so the time is also computed from the monotonic clock: the
+    /// thread's start time plus the time elapsed since. The later of the two times counts.
     fn present(&self) -> Present {
         let (start_time, start_instant) = self.started;
         let now = SystemTime::now().max(start_time + start_instant.elapsed());
@@ -204,7 +204,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         S::permit_to_sign(ledger, request)
     }
 
-    /// Updates the ledger from the peers' records of this node's signatures. Returns the validators for which the ledger was behind.
+    /// Updates the ledger from the peers' records of this node's signatures. Returns the validators for which the ledger was certainly or
+    /// possibly behind.
     ///
     /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below them.
     fn fast_forward(
@@ -217,8 +218,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
 
-        // Before writing, note the validators whose ledger records are behind `seen`. A failed write might still reach the disk. A retry
-        // would then no longer notice that the records were behind.
+        // The write below might report a failure and still reach the disk. A retry would then no longer notice that the ledger was behind
+        // `seen`. So before the write, save the affected validators in `unreported`.
         let certainly_behind = ledger.lacking(&seen);
         insert_or_replace(&mut self.unreported, certainly_behind);
         // `reconcile` stores `seen`. It returns the validators for which the ledger is certainly or possibly behind. The certain cases are
@@ -235,7 +236,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
-        // `expiry` is the last epoch in which the key shares may sign. This limit is permanent: no command can cancel it.
+        // `expiry` is set once there is proof that the cluster lock was replaced. From then on, the last signing epoch is permanent, and no
+        // command can withdraw it.
         let reply = match self.expiry {
             Some(_) => handover::execute_after_expiry(ledger, command, clock)?,
             None => handover::execute(ledger, command, clock)?,
@@ -280,8 +282,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
-        // The rollback check needs `inherited`, the ledger's state when this process started. The reopened ledger also includes what this
-        // process has signed since then. So keep the original `inherited`.
+        // `inherited` is what the ledger held when this process started. The rollback check needs that state. The reopened ledger would
+        // also count this process's own signatures as inherited, so give it the original `inherited`.
         let continued = reopened.continuing(self.inherited.clone());
         // Write back this process's records too, in case the file has lost them.
         self.restore(continued)
@@ -290,7 +292,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Repairs a reopened ledger, because its file may have been replaced by an older copy.
     ///
     /// This thread remembers the highest epochs and slot that each validator has signed, and writes them back to the ledger. It also writes
-    /// back the last epoch in which the shares may sign, if one is set:
+    /// back the last epoch in which the shares may sign. Two fields can hold such an epoch:
     ///
     /// - `expiry` comes from a proof that the cluster lock was replaced, and is permanent.
     /// - `promised_handover` comes from a ceremony, which may still withdraw it.
@@ -324,10 +326,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// Caps `mark` at one epoch from now. `mark` is a peer's claim about the highest epochs and slot that this node has signed.
+/// Caps `mark` at one epoch from now. `mark` holds the highest epochs and slot that this node has signed, according to a peer.
 ///
-/// The ledger permits no signature below a mark, and never lowers the mark. So a mark far in the future would stop its validator
-/// permanently. An honest peer never reports more than a few slots ahead.
+/// The ledger permits no signature below a mark, and never lowers the mark. So a mark far in the future would stop the validator
+/// permanently. The cap does not affect an honest peer's mark, which is at most a few slots ahead.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.

@@ -115,8 +115,9 @@ impl NodeShares {
         let mut reader = decryptor.decrypt(std::iter::once(identity as _)).ok()?;
         reader.read_to_end(&mut plain).ok()?;
         let (share_bytes, appendix) = plain.split_at_checked(share_count.checked_mul(SHARE_BYTES)?)?;
-        let shares = share_bytes.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
-        let shares = NodeShares(shares.collect::<Option<_>>()?);
+        let (encoded_shares, _) = share_bytes.as_chunks();
+        let decoded_shares = encoded_shares.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
+        let shares = NodeShares(decoded_shares.collect::<Option<_>>()?);
         Some((shares, serde_json::from_slice(appendix).ok()?))
     }
 }

@@ -93,8 +93,8 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns this message's ledger entry (*item*). The message is signed only if a permit lists that item. Only attestations and full
-    /// blocks have an item.
+    /// Returns this message's entry for the slashing ledger, called its *item*. Only attestations and full blocks have an item. They are
+    /// signed only if a permit from the ledger lists their item.
     ///
     /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. A block root still needs a permit, but no
     /// permit can list it. So a block root is never signed.

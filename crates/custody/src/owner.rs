@@ -158,11 +158,11 @@ impl SharedState {
         let spec = self.spec.get()?;
         let with_roots: Vec<_> =
             wanted.into_iter().map(|(message, keys)| (message, message.signing_root(spec), keys)).collect();
-        let granted = self.recorded_items(&with_roots).await;
+        let recorded = self.recorded_items(&with_roots).await;
         let sign_all = move || {
             with_roots
                 .iter()
-                .map(|(message, root, keys)| sign_if_permitted(&keyring, &granted, message, *root, keys))
+                .map(|(message, root, keys)| sign_if_permitted(&keyring, &recorded, message, *root, keys))
                 .collect()
         };
         tokio::task::spawn_blocking(sign_all).await.ok()
@@ -202,8 +202,8 @@ type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
 /// Signs `message` for each permitted validator in `keys`. `root` is the message's signing root.
 ///
-/// A block or an attestation must be in `granted`. Any other message must be harmless: signing it cannot get a validator slashed, make it
-/// exit, or move funds.
+/// A block or an attestation must be in `granted`, which holds the messages that the ledger has permitted. Any other message must be
+/// harmless: signing it cannot get a validator slashed, make it exit, or move funds.
 fn sign_if_permitted(
     keyring: &Keyring,
     granted: &Granted,

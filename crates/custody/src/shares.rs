@@ -100,6 +100,7 @@ impl ShareDirectory<'_> {
             }
         };
         let owners = index_share_keys(lock);
+        // A keystore may declare its public key. If that key is not a key share in the lock, the keystore is unusable.
         for (path, declared) in found.declared() {
             if let Some(key) = declared
                 && !owners.contains_key(&key)
@@ -107,13 +108,16 @@ impl ShareDirectory<'_> {
                 unusable_files.push(not_a_share_error(path.to_owned(), key, lock));
             }
         }
+        // Decrypt only the keystores that may hold a share of a wanted validator.
         found.retain(|key| owners.get(key).is_some_and(|(validator, _)| wanted.contains(validator)));
         let results = Mutex::new(Vec::new());
         found.decrypt_each(std::thread::available_parallelism().map_or(1, usize::from), |loaded| {
             let share = loaded.and_then(|loaded| share_of(loaded, &owners, lock));
             results.lock().push(share);
         });
-        for result in results.into_inner().into_iter().chain(unusable_files.into_iter().map(Err)) {
+        let decrypted = results.into_inner().into_iter();
+        let unusable = unusable_files.into_iter().map(Err);
+        for result in decrypted.chain(unusable) {
             match result {
                 Ok(SecretShare { index, secret, .. }) => {
                     let keyring =

@@ -59,7 +59,7 @@ impl Announcements {
         self.drafts.values()
     }
 
-    /// Signs our encoded announcement and asks all peers to endorse it.
+    /// Signs our encoded announcement, and asks all peers to sign (*endorse*) it too.
     pub(crate) fn begin(&mut self, plan: &Plan, announcement: EncodedAnnouncement, out: &mut Vec<Output>) {
         let topic = announcement.content.topic();
         self.drafts.remove(&topic);
@@ -90,7 +90,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// Verifies and stores a peer's signature of our announcement. Sends the announcement once all operators have signed.
+    /// Verifies and stores an *endorsement*: a peer's signature of our announcement on `topic`. Sends the announcement once all operators
+    /// have signed.
     pub(crate) fn add_endorsement(
         &mut self,
         plan: &Plan,
@@ -140,7 +141,8 @@ impl Announcements {
         Ok(content)
     }
 
-    /// Resends our announcements, or our requests for endorsement, to a peer that has reconnected.
+    /// Resends our announcements to a peer that has reconnected. An announcement is sent only after every operator has *endorsed* (signed)
+    /// it. Until then, this function resends the request for the peer's endorsement, if that is still missing.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         for ours in self.own.values() {
             let has_peer_endorsed = ours.signatures.contains_key(&to);

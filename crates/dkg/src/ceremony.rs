@@ -106,8 +106,8 @@ impl Ceremony {
         };
         if let Err(failure) = result {
             self.is_over = true;
-            // Nobody can complete the new lock without our signature. So if we have not signed the lock, withdraw the expiry of the old key
-            // shares.
+            // Our ledger may have promised to stop signing with the old key shares. If we have not signed the new lock, nobody can complete
+            // it. The old shares then stay in use, so withdraw the promise.
             let may_have_promised = self.stage >= Stage::Lock && self.handover.limits_our_shares(&self.plan);
             if may_have_promised && !self.has_signed() {
                 out.push(Output::WithdrawHandover);
@@ -223,14 +223,14 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // Once this node has signed the lock, it continues even if a peer gives up. Another operator may still be able to finish, and
-            // may lack only this node's messages.
+            // After signing the lock, this node continues even if a peer gives up. One of the remaining operators may need only this node's
+            // messages to finish.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.set_own_epoch(epoch),
             Input::HandoverPromised => {
-                // The ledger has stored the old shares' last epoch, so this node may now sign the lock. Ignore this input if the node was
-                // not waiting for it.
+                // This input confirms that the ledger has stored the last epoch in which the old shares may sign. If this node was waiting
+                // for that confirmation, it may now sign the lock.
                 if self.handover.epoch_to_promise(&self.plan).is_some() {
                     self.handover.mark_promised();
                     self.sign(out);
@@ -269,7 +269,8 @@ impl Ceremony {
     fn advance(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         loop {
             if !self.has_stage_begun {
-                if !self.peers.not_yet_at(&self.plan, self.stage).is_empty() {
+                let late_peers = self.peers.not_yet_at(&self.plan, self.stage);
+                if !late_peers.is_empty() {
                     return Ok(());
                 }
                 self.has_stage_begun = true;
@@ -291,6 +292,7 @@ impl Ceremony {
 
     /// Returns the operators whose contribution to the current stage is missing.
     fn missing(&self) -> Vec<PeerIndex> {
+        // Every peer has to endorse (sign) our announcements. In any stage, report missing endorsements first.
         let missing_endorsers = self.announcements.missing(&self.plan);
         if !missing_endorsers.is_empty() {
             return missing_endorsers;
@@ -318,7 +320,7 @@ impl Ceremony {
         if self.is_leaving() {
             return Vec::new();
         }
-        // Each object has its own list of missing signers. Return the longest list. That list is empty only if no signer is missing.
+        // This stage may sign several objects, and each has its own list of missing signers. Return only the longest of these lists.
         let objects = self.objects_to_sign();
         let missing_per_object = objects.iter().map(|object| self.signatures.missing(&self.plan, *object));
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()
@@ -418,8 +420,9 @@ impl Ceremony {
                 self.draft.take_signatures(signatures);
             }
             Stage::Lock => {
-                let keys_and_hash = (self.draft.signers(SignedObject::LockHash), &self.draft.hash());
-                let sum = self.signatures.sum(&self.plan, SignedObject::LockHash, keys_and_hash)?;
+                let keys = self.draft.signers(SignedObject::LockHash);
+                let lock_hash = self.draft.hash();
+                let sum = self.signatures.sum(&self.plan, SignedObject::LockHash, (keys, &lock_hash))?;
                 self.draft.lock_mut().signature_aggregate = sum.to_bytes().to_vec();
             }
             Stage::NodeSignatures => {

@@ -153,8 +153,9 @@ impl Frost {
     /// Returns true once all operators have announced the same keys as we computed. Returns false while an announcement is missing. Fails
     /// if an operator has announced different keys.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
-        let is_claim_missing = !self.claims.missing(self.operators()).is_empty();
-        if self.computed.is_empty() || is_claim_missing {
+        // `claims` holds the keys that each operator has announced. `computed` holds our own results.
+        let is_announcement_missing = !self.claims.missing(self.operators()).is_empty();
+        if self.computed.is_empty() || is_announcement_missing {
             return Ok(false);
         }
         for (member, announced_keys) in self.claims.iter() {

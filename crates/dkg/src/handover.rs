@@ -97,11 +97,11 @@ impl HandoverAgreement {
     /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
     /// All operators compute the same result.
     ///
-    /// Skips the f highest reported epochs, because they may all be lies. The result is the next highest epoch plus `NOTICE_EPOCHS`. So f
-    /// liars cannot make the result too late.
+    /// Up to f operators may lie. So that they cannot make the result too late, the f highest reported epochs are skipped. The result is
+    /// the highest remaining epoch plus `NOTICE_EPOCHS`.
     ///
-    /// Liars could make the result too early. If an honest node has already signed in a later epoch, its ledger refuses the result, and the
-    /// ceremony fails.
+    /// Liars can still make the result too early, so that an honest node has already signed in a later epoch. That node's ledger then
+    /// refuses the result, and the ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
@@ -137,7 +137,7 @@ impl HandoverAgreement {
     /// Returns the failure for a handover that comes too late. The old key shares have already signed in the epoch `signed`, which is after
     /// their agreed last epoch.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
-        // The operators agree on the last epoch before the ledger is asked to accept it. So the fallback to 0 is never used.
+        // This failure arises only after the operators have agreed on the last epoch. So `last_epoch` never returns `None` here.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
@@ -153,8 +153,8 @@ impl HandoverAgreement {
 /// Hashes the session together with the number of the reporting operator. An endorsed report does not name its sender, so this hash ties
 /// the report to the sender.
 ///
-/// Without this hash, a liar could pass off an honest operator's report as its own. It could send that copy to some peers, and its real
-/// report to the others. The peers would then compute different last epochs.
+/// Without this hash, a liar could pass off an honest operator's report as its own. The liar could send the copied report to some peers,
+/// and its real report to the others. The peers would then disagree on the last epoch in which the old key shares sign.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

@@ -135,7 +135,8 @@ impl Pedersen {
         self.instances[position].take(plan, ceremony_keys, from, message)
     }
 
-    /// Keeps a message until all ephemeral keys are known. Ignores a duplicate, and fails if the peer has sent too many messages.
+    /// Queues a message that has arrived before all ephemeral keys are known. Ignores a duplicate, and fails if the peer has sent too many
+    /// messages.
     fn queue_early_message(&mut self, from: PeerIndex, message: PedersenMessage) -> Result<(), Cause> {
         let is_duplicate =
             self.early_messages.iter().any(|(peer, queued)| *peer == from && *queued == message);
@@ -149,7 +150,7 @@ impl Pedersen {
         // restart, the message would be lost for good.
         let queued_count = self.early_messages.iter().filter(|(peer, _)| *peer == from).count();
         if queued_count >= 2 * self.batch_size {
-            // Every unexpected message is reported as `OperatorIndex`.
+            // Despite its name, `OperatorIndex` also stands for too many messages.
             return Err(Cause::OperatorIndex);
         }
         self.early_messages.push((from, message));
@@ -183,8 +184,8 @@ impl Pedersen {
             if self.current.end == self.instances.len() {
                 break;
             }
-            // A slower peer may still need our messages of the current batch. But all peers have finished the previous batch, so the
-            // messages of the previous batch can be dropped.
+            // All peers have finished the previous batch, so drop its messages. Keep our messages of the current batch, because a slower
+            // peer may still need them.
             self.instances[self.previous.clone()].iter_mut().for_each(Instance::drop_all_but_keys);
             let next_end = self.instances.len().min(self.current.end + self.batch_size);
             self.previous = self.current.clone();
@@ -205,8 +206,9 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. The current batch is always resent. The previous batch is resent only
-    /// if the peer might not have finished it. Otherwise a Charon peer would mistake the old messages for new ones.
+    /// Resends the messages that a reconnected peer may have missed. The current batch is always resent. A Charon peer that has finished
+    /// the previous batch would mistake that batch's messages for new ones. So the previous batch is resent only if the peer might not have
+    /// finished it.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -276,8 +278,8 @@ impl Pedersen {
             if all_keys_match {
                 continue;
             }
-            // An expected key is missing. If this peer gets a share and has already sent all its keys for the batch, one of those keys is
-            // wrong.
+            // At least one key is either wrong or still to come. It must be wrong if this peer gets a share and has already sent all its
+            // keys for the batch.
             let has_sent_all_keys = announced.keys.len() >= self.current.end;
             let gets_share = plan.share_of(peer).is_some();
             if has_sent_all_keys && gets_share {

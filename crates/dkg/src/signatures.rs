@@ -57,7 +57,9 @@ impl Signatures {
 
     /// Stores a peer's signatures.
     ///
-    /// Decoding is slow, so the node uses its idle time. Once the node has signed, it decodes the quorum's signatures as they arrive.
+    /// The signatures of a quorum of `threshold` operators are decoded first, which is slow. The other signatures are decoded later, by a
+    /// faster method where possible. After this node has signed, it only waits for its peers. So from then on, it decodes the quorum's
+    /// signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -91,7 +93,7 @@ impl Signatures {
 
     /// Combines the partial signatures into one signature per object and validator, and verifies them all in one batch.
     ///
-    /// The signature sets of all operators must have arrived.
+    /// Call this only after the partial signatures of all operators have arrived.
     pub(crate) fn combine(
         &self,
         plan: &Plan,
@@ -115,6 +117,7 @@ impl Signatures {
             }));
         }
         let mut all_outcomes = combine_batch(plan.threshold(), &items, seed).into_iter();
+        // The outcomes have the order of `items`: object by object, with one outcome per validator.
         let mut combined = Vec::new();
         for (object, _) in objects {
             let outcomes: Vec<Outcome> = all_outcomes.by_ref().take(keys.len()).collect();
@@ -168,7 +171,8 @@ impl Signatures {
         keys: &[Keys],
     ) -> Result<Vec<Vec<PartialSignature>>, Failure> {
         let sets = self.sets.get(&object).into_iter().flat_map(PerOperator::iter);
-        // First decode the sets of the quorum (`threshold` operators). `decoded_sets` caches the sets that were decoded on arrival.
+        // A set holds one operator's partial signatures. First decode the sets of `threshold` operators, called the quorum. Some sets were
+        // already decoded on arrival, and are cached in `decoded_sets`.
         let (quorum, others): (Vec<_>, Vec<_>) = sets.partition(|(from, _)| is_in_quorum(plan, *from));
         let mut partials = vec![Vec::new(); keys.len()];
         let mut culprits = Vec::new();
@@ -243,9 +247,9 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
 /// Decodes `set`, the partial signatures of operator `from`, in the order of `keys`. Fails if `set` does not name exactly the validators of
 /// `keys`, or has an invalid point.
 ///
-/// Decompressing points is slow, and `known_partials` can avoid that work. For each validator, `known_partials` holds `threshold`
-/// signatures of other operators. This function interpolates the expected signature from them, and compares its bytes with the bytes in
-/// `set`.
+/// Decompressing a signature is slow. To avoid that work, pass `known_partials`: for each validator, the partial signatures of `threshold`
+/// other operators. Interpolating these gives the signature that `from` should have sent. If its bytes match those in `set`, no
+/// decompression is needed.
 fn decode_set(
     plan: &Plan,
     keys: &[Keys],
@@ -255,6 +259,7 @@ fn decode_set(
     let refused = || Failure::by(from, Cause::Signatures(set.object));
     let share = plan.share_of(from).ok_or_else(refused)?;
     // The set must have exactly our validators, sorted by public key.
+    // Each key is paired with its position in `keys`, so that the order can be restored below.
     let mut sorted_keys: Vec<(GroupKey, usize)> = keys.iter().map(Keys::group_key).zip(0..).collect();
     sorted_keys.sort_unstable();
     let received_keys = set.signatures.iter().map(|(key, _)| key);

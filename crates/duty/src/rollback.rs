@@ -137,7 +137,8 @@ impl RollbackCheck {
 
     /// Restores this node's record of the peers' signatures. The record was saved before the restart.
     ///
-    /// If the node was down for at most `max_downtime_ns`, its peers resend the missed signatures. The record then counts as having no gap.
+    /// If the node was down for at most `max_downtime_ns`, its peers resend the missed signatures. The record then has no gap, so it keeps
+    /// its original start time.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -164,8 +165,8 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two times. `peer_recording_since` is when the peer began to record signatures. `linked_since` is when its unbroken link to
-    /// this node began. From the later of these two times on, the peer has seen all our signatures.
+    /// Records since when the peer has seen all our signatures. That is the later of two times. `peer_recording_since` is when the peer
+    /// began to record signatures. `linked_since` is when the peer's unbroken link to this node began.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -210,8 +211,8 @@ impl RollbackCheck {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
 
-    /// Rebuilds the maps of watermarks to save memory. `collect` packs the B-tree nodes tightly, so each map shrinks to about half its
-    /// size.
+    /// Rebuilds the maps of watermarks to save memory. `collect` packs the B-tree nodes tightly, so each map then needs about half as much
+    /// memory.
     pub(crate) fn compact(&mut self) {
         for marks in self.seen.values_mut().chain([&mut self.sent]) {
             *marks = std::mem::take(marks).into_iter().collect();
@@ -236,9 +237,11 @@ impl RollbackCheck {
     /// Returns the reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let asks_for_watermarks = query.asks;
+        // The watermarks are the peer's highest signatures that this node has seen.
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
         // `linked_since` is the start of our uninterrupted contact with the peer. If the peer is silent, use `now`.
         let linked_since = self.links.since(to, now).unwrap_or(now);
+        // If a second process of the peer is running, tell the peer that process's ID.
         let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
@@ -252,8 +255,9 @@ impl RollbackCheck {
 
     /// Returns the periodic query for a peer.
     ///
-    /// The query's `echo` field repeats the timestamp of the peer's last reply. This lets the peer detect that our node is running twice.
-    /// The `asks` field is true until the peer has reported what it saw us sign.
+    /// The query's `echo` field repeats the timestamp of the peer's last reply. The echo proves that this process was running at that time.
+    /// So the peer can detect if two processes of our node run at once. The `asks` field is true until the peer has reported what it saw us
+    /// sign.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -299,8 +303,8 @@ impl RollbackCheck {
         }
         let clearance = self.trust.clearance();
         let refused = items.iter().find(|item| !clearance.allows(item.what));
-        // An attestation with an old source epoch could surround an attestation that the ledger has lost. If that is the only reason for
-        // the refusal, note that the node is waiting for the chain to justify a later epoch.
+        // An attestation with an old source epoch could surround an attestation that the ledger has lost. Note whether the first refused
+        // item is refused only for that reason. If so, the node is waiting for the chain to justify a later epoch.
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.awaits_later_source(item.what));
         }

@@ -88,8 +88,8 @@ pub(crate) fn tasks(
         (
             // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
             //
-            // `recovery::run` returns if its network setup fails. The node stops when any task ends, so this task then stays pending
-            // forever.
+            // `recovery::run` returns if its network setup fails. If this task then ended, the whole node would stop. So the task waits
+            // forever instead.
             PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
@@ -162,7 +162,7 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
-        // Old suggestions show who has received signed exits. Record these recipients before `sweep` deletes the suggestions.
+        // `sweep` deletes old suggestions, but these show who has received signed exits. So record those recipients first.
         self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.take_finished() {
@@ -292,9 +292,11 @@ impl Changes<'_> {
         last_epoch: Option<Epoch>,
         now: u64,
     ) -> Result<(), store::Error> {
-        // The remaining operators may be too few to prove the change. So an operator that leaves also signs a report of the change.
+        // The operators prove a change with signed reports. The remaining operators may be too few for that proof, so a leaving operator
+        // signs a report too.
         //
-        // Skip the report if the last epoch is unknown. Without that epoch, the report would wrongly say that the key shares are unchanged.
+        // A report without a last epoch means that the key shares are unchanged, which would be false here. So skip the report if the last
+        // epoch is unknown.
         if last_epoch.is_some() {
             let report = self.stored.board.report_change(id, last_epoch, now).ok();
             self.store(report)?;
@@ -304,7 +306,8 @@ impl Changes<'_> {
 
     /// Tells the peers that the ceremony has failed, and deletes the ceremony's files.
     fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
-        // Report the failure only if the suggestion is still agreed. If it was called off, the board already shows why.
+        // Report the failure only if the operators still agree on the suggested change `id`. If the change was called off, the board
+        // already shows why.
         let is_agreed = self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
         if is_agreed {
             let statement = self.stored.board.fail(id, now).ok();

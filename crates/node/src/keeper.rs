@@ -195,7 +195,7 @@ impl Keeper {
         if is_used_by_other {
             return;
         }
-        // "Cancelling" this token only sends the signal.
+        // The token serves as a one-time signal. `cancel` sends that signal, and aborts nothing.
         self.prepared.cancel();
     }
 
@@ -268,15 +268,15 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // If a change has replaced this lock, the key shares have a last signing epoch. An old copy of the ledger may lack that epoch, so
-        // copy it from the `ends` file into the ledger. This must happen before any permit is requested, so that old and new shares never
-        // sign in the same epoch.
+        // If a change has replaced this lock, the key shares have a last signing epoch. The `ends` file records that epoch, but an old copy
+        // of the ledger may lack it. So write the epoch into the ledger. This must happen before any permit is requested, so that old and
+        // new shares never sign in the same epoch.
         let ends = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = ends.last_epoch() {
             custody.expire(last).await;
         }
-        // Also write a marker file for each abandoned (*void*) change. An older release needs these files after a downgrade. If writing
-        // fails, the node tries again at its next start.
+        // `ends` also lists the abandoned (*void*) changes. After a downgrade, an older release would know of them only through marker
+        // files. So write those files. If writing fails, the node tries again at its next start.
         let _ = store::ends::note_void_for_older_releases(data, &ends);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
@@ -315,7 +315,7 @@ impl Keeper {
 
     /// Parses the chain configuration that the node sends, and checks it against the built-in or stored constants.
     ///
-    /// These constants determine the ledger's current epoch, so an intruder must not be able to change them.
+    /// These constants determine the ledger's current epoch. So an intruder who controls the node must not be able to change them.
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
@@ -358,8 +358,8 @@ impl Keeper {
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // The keeper cannot know whether a peer holds a parcel. Assuming `true` gives the longest list of allowed recovery keys, so no
-        // valid request is refused.
+        // More recovery keys may be allowed if a peer already holds a parcel of this node. The keeper cannot know whether a peer does. So
+        // assume that one does, to avoid refusing a valid request.
         let has_parcel = true;
         let allowed = keys.recipients(lock_hash, has_parcel);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -374,8 +374,8 @@ impl Keeper {
     /// Deletes the former key shares, under two conditions. They must have expired more than `KEPT_EPOCHS` ago, and a backup must hold the
     /// current shares.
     ///
-    /// The node sends this request only after its peers have reported a backup too. The keeper cannot verify those reports, so this
-    /// function checks only the two conditions above.
+    /// Before the node asks for the deletion, it also waits until its peers report their own backups. This function does not check those
+    /// reports, because the keeper cannot verify them.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -417,8 +417,8 @@ impl Keeper {
 
 /// Reads the keystores. Fails if the ledger is missing and must not be created.
 ///
-/// At the first start in a Charon directory, this function writes a marker file. The marker permits creating the ledger. No marker is
-/// written if `is_trial` is set.
+/// A directory that Charon has used has no ledger yet. So at the first start there, this function writes a marker file that permits
+/// creating the ledger. No marker is written if `is_trial` is set.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
@@ -427,7 +427,7 @@ pub(crate) fn read_files(
     if !begins_after_charon(config)? {
         ledger_setup::require(&config.data)?;
     } else if !is_trial {
-        // `declare_after_charon` writes a marker, and `require` needs that marker. So a trial run skips both calls.
+        // A trial run must not write the marker, and `require` would fail without it. So a trial run skips both calls.
         ledger_setup::declare_after_charon(&config.data)?;
         ledger_setup::require(&config.data)?;
     }

@@ -92,8 +92,8 @@ impl KeyManager {
     ) -> Result<usize, Error> {
         let directory = directory.to_owned();
         let passphrase = passphrase.cloned();
-        // Encrypt on a separate thread, so that a running node can go on with its duties. Do not use the runtime's blocking pool. To
-        // restart with a new cluster lock, the node shuts its runtime down. That shutdown would wait for the pool.
+        // Encrypt on a separate thread, so that a running node can go on with its duties. The node shuts its runtime down to restart with a
+        // new cluster lock, and the shutdown waits for the runtime's blocking pool. So use a plain thread, which cannot delay the restart.
         let (sender, encrypted) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             let result = encrypt_with_random_passwords(&directory, passphrase.as_ref(), is_wanted);

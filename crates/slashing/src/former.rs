@@ -17,8 +17,8 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// Returns an upper bound on what a node can have signed up to slot `present`. A cluster decides at most one slot ahead. So the bound
-    /// for blocks is slot `present + 1`. The bound for attestation targets is that slot's epoch.
+    /// Returns an upper bound on what a node can have signed by slot `present`. A cluster decides on a duty at most one slot ahead. So the
+    /// bound for blocks is slot `present + 1`. The bound for attestation targets is the epoch of slot `present + 1`.
     ///
     /// `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
@@ -46,8 +46,8 @@ impl FormerSignatures {
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
-                // A higher target rules out a double vote. Every old attestation has a source of at most `first_source`. So a new
-                // attestation with at least that source cannot surround an old one.
+                // A target above all old targets rules out a double vote. To surround an old attestation, the new one needs a lower source.
+                // No old source is above `first_source`, so any source from `first_source` upwards is safe.
                 target > self.last_target() && source >= self.first_source()
             }
             Signable::Block { slot } => slot > self.last_slot(),
@@ -61,7 +61,7 @@ impl FormerSignatures {
     /// [`last_slot`](Self::last_slot) only after that slot has ended. So the floor never refuses a duty that is still current.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
-        // When justification stalls, valid attestations have an old source epoch. So put no limit on the source.
+        // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.
         let vote = AttestationEpochs { source: Epoch(0), target: self.last_target() };
         let mut floor = Watermark { vote: None, block: None };
         if is_epoch_over {

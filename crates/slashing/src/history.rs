@@ -144,8 +144,8 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
-            // If attestations have the same epochs but different signing roots, none of them may be signed again. Remove all their records
-            // together. If only one record remained, its attestation could be signed again.
+            // Several records may have the same epochs but different signing roots. Their attestations conflict, so none of them may be
+            // signed again. If only one of these records remained, the conflict would be forgotten. So remove them all together.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -155,8 +155,8 @@ impl History {
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
-            // Prune all records of this slot together. They may have different signing roots. If only one record stayed, the ledger would
-            // mistake its block for a harmless repeat.
+            // A slot may have several records, for conflicting blocks. If only one record stayed, the ledger would see no conflict, and
+            // would permit that block again as a harmless repeat. So prune all records of this slot together.
             self.blocks.retain(|block| block.slot != slot);
             self.raise(Watermark::of(Signable::Block { slot }));
         }
@@ -206,7 +206,8 @@ impl History {
     }
 
     /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. If two records have the same
-    /// epochs or slot, only their signing roots can tell them apart. So if either root is missing, they may be the same message.
+    /// epochs or slot, only their signing roots can tell them apart. So if either root is missing, the records may describe the same
+    /// message.
     pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Refusal> {
         let is_different_message = |held: &Record| {
             let roots_differ = match (held.signing_root, record.signing_root) {
@@ -241,13 +242,8 @@ fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> 
                 source: earlier_source,
                 signing_root: held.signing_root,
             };
-            earlier
-                .check_not_slashable_with(&SignedAttestation {
-                    target,
-                    source,
-                    signing_root: record.signing_root,
-                })
-                .err()
+            let new = SignedAttestation { target, source, signing_root: record.signing_root };
+            earlier.check_not_slashable_with(&new).err()
         }
         (Signable::Block { slot: earlier }, Signable::Block { slot }) if earlier == slot => {
             Some(Refusal::ConflictingBlock { slot })

@@ -147,11 +147,11 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Sets the slashed validators, which [`permit`](Ledger::permit) refuses. The set comes from the beacon node. Each call replaces the
-    /// whole set, and the set is never written to disk. So a wrong report lasts only until the next report.
+    /// Stores the set of validators that the beacon node reports as slashed. [`permit`](Ledger::permit) refuses these validators. Each call
+    /// replaces the whole set, and the set is never written to disk. So a wrong report lasts only until the next report.
     ///
-    /// [`check`](Ledger::check) does not refuse these validators. A node votes only for consensus values that pass `check`, and one value
-    /// serves all validators of a duty. Refusing a slashed validator there would make the others miss the duty too.
+    /// [`check`](Ledger::check) does not refuse these validators. All validators of a duty share one consensus value, and a node votes for
+    /// that value only if it passes `check`. If `check` refused a slashed validator, the other validators would miss the duty too.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
@@ -277,8 +277,9 @@ impl<S: Store> Ledger<S> {
     /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has that
     /// process's watermarks, as peers report them. Unknown validators are ignored.
     ///
-    /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result has two groups of
-    /// validators, in this order. [`Behind::is_ledger_behind`] is true only for the first group.
+    /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result lists first the
+    /// validators whose ledger is certainly behind, and then those whose ledger is possibly behind. [`Behind::is_ledger_behind`] is true
+    /// only for the first group.
     ///
     /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
     ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
@@ -295,7 +296,8 @@ impl<S: Store> Ledger<S> {
         let mut batch = Batch::default();
         for validator in &behind {
             let Some(history) = self.histories.get(&validator.key) else { continue };
-            batch.floors.push((validator.key, history.watermark().raised_to(validator.seen).into()));
+            let new_floor = Floor::from(history.watermark().raised_to(validator.seen));
+            batch.floors.push((validator.key, new_floor));
             for record in history.records() {
                 if may_conflict_with_other_process(record.what, validator.ledger, validator.seen) {
                     // Store the record again without its signing root, so that the ledger refuses to sign even the same message again.
@@ -377,8 +379,8 @@ impl<S: Store> Ledger<S> {
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // Check the time limits before the history. The history allows a recorded message to be signed again. But an imported message can
-        // be on record and still lie beyond the time limits.
+        // The history allows a recorded message to be signed again. But an import can record a message that lies beyond the time limits. So
+        // check the time limits first, even for a recorded message.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -418,8 +420,8 @@ impl<S: Store> Ledger<S> {
 /// Whether `message` may conflict with a signature of another process. Returns true if this process permitted `message`, and the other
 /// process may have signed the same target epoch or slot.
 ///
-/// `inherited` is the ledger's watermark without this process's records. `seen_by_peers` is the other process's watermark, as the peers
-/// report it.
+/// A watermark holds the highest signed epochs and slot. `inherited` is the ledger's watermark without this process's records.
+/// `seen_by_peers` is the other process's watermark, as the peers report it.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

@@ -99,13 +99,13 @@ impl Watermark {
     /// attestation could conflict if its target is at or below the watermark's target. It could also conflict if its source is below the
     /// watermark's source.
     pub fn conflicts_with(&self, what: Signable) -> bool {
-        let is_source_earlier = match what {
-            Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),
-            Signable::Block { .. } => false,
-        };
         let is_at_or_below_watermark = match what {
-            Signable::Attestation { target, .. } => self.vote.is_some_and(|vote| target <= vote.target),
-            Signable::Block { slot } => self.block.is_some_and(|block| slot <= block),
+            Signable::Block { slot } => self.block.is_some_and(|highest_slot| slot <= highest_slot),
+            Signable::Attestation { target, .. } => self.vote.is_some_and(|highest| target <= highest.target),
+        };
+        let is_source_earlier = match what {
+            Signable::Block { .. } => false,
+            Signable::Attestation { source, .. } => self.vote.is_some_and(|highest| source < highest.source),
         };
         is_at_or_below_watermark || is_source_earlier
     }

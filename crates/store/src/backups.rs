@@ -48,7 +48,8 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
             "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         );
     }
-    // With a remote signer, backups hold no shares. The last backup then only needs to contain the present cluster lock.
+    // A backup without key shares can still be up to date: with a remote signer, backups never hold shares. So check only that the last
+    // backup contains the present cluster lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
         Some(false) => Some(
@@ -72,8 +73,8 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored. An older release ignores the restore marker. To make such a release wait too, this function also writes the
-/// doppelganger marker.
+/// Marks a node as restored, so that it waits until it is sure that it may sign. An older release ignores the restore marker. So this
+/// function also writes the doppelganger marker, which makes an older release wait too.
 ///
 /// # Errors
 /// The markers cannot be written.
@@ -99,7 +100,8 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// The operator can confirm that this lock's restored key shares have not expired. Returns the time of that confirmation, in Unix seconds.
+/// Returns when the operator confirmed that this lock's restored key shares have not expired, in Unix seconds. Returns `None` if no such
+/// confirmation can be read.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
     let text = String::from_utf8(note).ok()?;

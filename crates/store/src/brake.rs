@@ -28,7 +28,8 @@ struct Content {
 /// missing file counts as an empty list.
 ///
 /// # Errors
-/// A file exists but cannot be read. The caller must not treat this as a released brake.
+/// A file exists but cannot be read. The brake halts signing after a slashing, so the caller must not take this error as permission to
+/// sign.
 pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     Ok(BrakeRecord {
         slashed: read_file(&data.path(names::BRAKE))?,

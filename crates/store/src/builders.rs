@@ -36,8 +36,8 @@ fn wrong_data_length() -> String {
 
 /// Parses a builder's URL. The resulting builder has no public keys, and `trusted_gwei` is 0.
 ///
-/// A proposer authenticates its requests to a builder by signing some data. The URL's fragment holds that data, either as text or as hex
-/// with a `0x` prefix. Without a fragment, the data is the host name.
+/// A proposer authenticates its requests to a builder by signing the builder's `data` field. That data comes from the URL's fragment, which
+/// is either text or hex with a `0x` prefix. Without a fragment, the data is the host name.
 ///
 /// # Errors
 /// The URL has no host, or its fragment is invalid. The message does not quote the URL, which may contain a password.

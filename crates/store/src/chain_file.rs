@@ -53,9 +53,9 @@ impl ChainFile {
     /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
     /// and from this file. Returns `None` if neither has the chain.
     ///
-    /// If the file and the table have different genesis validators roots, the file describes a test chain and is used unchanged. Only an
-    /// operator writes such a file. If the roots match, the file may only add later forks. If such a file contradicts the table, the file
-    /// is ignored.
+    /// If both have the chain, their genesis validators roots are compared. Different roots mean that an operator wrote the file for a test
+    /// chain, so the file is used unchanged. With equal roots, the file may only add later forks, and is ignored if it contradicts the
+    /// table.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or belongs to another network.

@@ -38,7 +38,8 @@ pub struct StoredBoard {
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
 impl StoredBoard {
-    /// Reads the board from the node's data directory, without writing anything.
+    /// Reads the *board* from the node's data directory, and writes nothing. The board holds the suggested changes to the cluster, and the
+    /// operators' statements about them.
     ///
     /// # Errors
     /// The key belongs to no operator of the lock, or the directory cannot be read.
@@ -49,7 +50,8 @@ impl StoredBoard {
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
-        // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before any statement is loaded.
+        // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before `refresh` loads the
+        // statements.
         board.set_void(&lock_history);
         board.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored = StoredBoard { board, directory, handled_files: BTreeSet::new() };
@@ -131,8 +133,8 @@ impl StoredBoard {
             matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
         match self.board.take(statement, now) {
             Ok(_) => true,
-            // The board accepts a statement about a suggestion only if it has that suggestion. Signatures and reports also need enough
-            // approvals first. The missing suggestion or approvals may still arrive.
+            // `Unknown`: the statement is about a suggestion that the board lacks. `Misplaced`: the suggestion may not have enough
+            // approvals yet for signatures or a report. Retry later, because the suggestion or the approvals may still arrive.
             Err(Refusal::Unknown | Refusal::Misplaced) => false,
             // Retry later: a suggestion dated in the future becomes valid on that date.
             Err(_) if is_dated_ahead => false,
@@ -242,10 +244,10 @@ impl StoredBoard {
             if self.board.entry(id).is_some() {
                 continue;
             }
-            // A consent file holds partial signatures. So it is deleted as soon as the board has refused its suggestion for good.
+            // A consent file holds this operator's partial signatures. Delete it as soon as the board has refused its suggestion for good.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Delete a useless consent file at once, and also the files of a suggestion that has just expired. Keep other files until the
-            // maximum age. The board may have refused their statements only because of a date in the future.
+            // Also delete the files of a suggestion that has just expired. Any other file may hold a statement that the board refused only
+            // for being dated in the future. The board may yet accept that statement, so keep the file until the maximum age.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -324,8 +326,8 @@ pub fn is_consent(name: &str) -> bool {
 /// Whether the operator has approved a suggestion that needs a ceremony. The approval must have been given on this machine, and the
 /// suggestion must not have expired.
 ///
-/// Only consent files count. A compromised node could forge a signed approval, but its sandbox prevents it from writing a consent file.
-/// Each file is named after the hash of the one suggestion it approves.
+/// A signed approval does not count, because a compromised node could forge it. Only a *consent file* counts: a file named after the hash
+/// of the approved suggestion. The node's sandbox prevents the node from writing consent files.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }

@@ -70,7 +70,8 @@ impl Membership {
         // No `?` yet: errors in the lock are reported before errors in the key file.
         let key_result = load_key(&config.private_key_file);
         let checks_wallets = !config.wallets_verified;
-        // The marker file records that this cluster lock was verified. It also records whether the wallets' signatures were checked.
+        // A marker file records that this cluster lock was verified, and whether the wallets' signatures were checked. Compute the marker
+        // that this lock would have. That needs the node's key, which authenticates the marker.
         let mut marker = None;
         if let Ok(node_key) = &key_result
             && !config.no_verify
@@ -238,11 +239,9 @@ fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
     let missing = "Name the cluster lock with --lock-file; `phalanx create cluster` makes one";
     let json = read("cluster lock", path, missing, source::MAX_BYTES)?;
     let lock = Lock::parse(&json).map_err(|error| {
-        invalid(
-            "cluster lock",
-            path,
-            Format::mistaken(&json, &[Format::LOCK]).unwrap_or_else(|| error.to_string()),
-        )
+        // If the file is recognisable as another kind of file, say so instead of showing the parser's error.
+        let why = Format::mistaken(&json, &[Format::LOCK]).unwrap_or_else(|| error.to_string());
+        invalid("cluster lock", path, why)
     })?;
     Ok((lock, json))
 }
@@ -286,7 +285,7 @@ pub fn read(
     if path.metadata().is_ok_and(|file| file.is_file() && file.len() > max_bytes as u64) {
         return Err(too_long());
     }
-    // A pipe reports no length, so the read itself is limited too.
+    // A pipe reports no length, so it passes the check above. Therefore limit the read too, to one byte more than allowed.
     let read_limited = |file: File| {
         // The buffer has one spare byte, so that the reader finds the end of the file without growing the buffer.
         let length = file.metadata().map_or(0, |data| data.len()).min(max_bytes as u64);

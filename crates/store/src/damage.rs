@@ -20,7 +20,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
         messages.push(format!("changed fee recipients do not count: {error}"));
     }
     for Row { name, shape, loss, .. } in names::TABLE {
-        // `loss` is empty for files whose damage need not be reported.
+        // `loss` describes what the node loses if the file is damaged. It is empty for files that need no check.
         if loss.is_empty() {
             continue;
         }

@@ -36,8 +36,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// The lock and the ledger are at their configured paths. Every other path is in the directory of the lock or of the ledger. A
-    /// command-line flag can override some of these other paths, but this function ignores such flags.
+    /// The lock and the ledger are at their configured paths. For every other file, the result is a path next to the lock or next to the
+    /// ledger. A command-line flag can override some of these other paths, but this function ignores such flags.
     ///
     /// # Panics
     /// The table lacks the name.

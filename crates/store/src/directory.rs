@@ -110,7 +110,8 @@ pub fn write_tree<'a>(
         let mut created = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
-            // `make_private` restricts the permissions of only one directory. So it is called for each new ancestor of the file.
+            // Create the file's directories. `make_private` creates a whole path, but restricts the permissions of only its last directory.
+            // So call it for each new ancestor of the file.
             for parent in path.ancestors().skip(1) {
                 if created.contains(parent) {
                     break;
@@ -261,11 +262,12 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let Some((parent, name)) = split(path) else {
         return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
     };
+    // The content is written to a temporary file, the draft, which is then renamed to `path`.
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // In a container, every run has the same process ID. So a killed run may have left a draft with this name.
     let _ = fs::remove_file(&draft);
-    // In a shared directory, any user could create the file in advance, in order to own the new content. So keep the old file's owner only
-    // if that user also owns the directory.
+    // In a shared directory, an attacker could create a file at `path` in advance, and so become the owner of the new content. So keep the
+    // old file's owner only if that owner also owns the directory.
     let has_same_owner_as_directory =
         |file: &fs::Metadata| parent.metadata().is_ok_and(|directory| directory.uid() == file.uid());
     let metadata_to_keep = path.symlink_metadata().ok().filter(has_same_owner_as_directory);
@@ -301,8 +303,8 @@ pub fn drafted(draft: &str) -> Option<&str> {
     if is_process_id { Some(name) } else { None }
 }
 
-/// Changes a file's owner to the owner of its directory. The node can then read the file even if a command wrote it as root. Has no effect
-/// unless this process runs as root.
+/// Gives a file the same owner as its directory. The node can then read the file even if a command wrote it as root. Has no effect unless
+/// this process runs as root.
 pub fn give_to_owner_of_parent(path: &Path) {
     if let Ok(parent) = fs::metadata(path.with_file_name(".")) {
         let _ = std::os::unix::fs::lchown(path, Some(parent.uid()), Some(parent.gid()));
@@ -321,8 +323,8 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
     let overwrite = || {
         let file = fs::OpenOptions::new().write(true).open(path)?;
         let former = fs::read(path)?;
-        // Write first, then truncate. The file is never empty and keeps its disk blocks, so the old content can be restored even on a full
-        // disk.
+        // Truncate only after the write, so that the file is never empty and keeps its disk blocks. If the write fails, the former content
+        // can then be put back even on a full disk.
         let put = |bytes: &[u8]| {
             file.write_all_at(bytes, 0)?;
             file.set_len(bytes.len() as u64)?;

@@ -64,17 +64,19 @@ pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds the `ENDS` file for the new data directory. This file holds the proofs that cluster locks were replaced. The proofs are copied
-/// from `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old lock.
+/// Builds the `ENDS` file for the new data directory after a cluster change. This file holds the proofs that cluster locks were replaced.
+/// The proofs are copied from `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old
+/// lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
-    // Ignore a read error: the new key shares must be stored regardless.
+    // The caller stores this file together with the new key shares, and a read error must not prevent that. So on an error, start without
+    // proofs.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());
     let ends = known.unwrap_or_else(|| Ends::open(LockSummary::of(old_lock), key.clone(), &[]));
     Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
 }
 
-/// Writes a marker file named `void` for each abandoned change. Release 0.3.0 reads only these markers. They keep the changes abandoned
-/// after a downgrade to that release.
+/// Writes a marker file named `void` for each abandoned change. The operator might downgrade to release 0.3.0, which recognises an
+/// abandoned change only by this marker.
 ///
 /// # Errors
 /// A marker file or its directory cannot be written.

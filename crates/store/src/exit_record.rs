@@ -45,7 +45,8 @@ pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
 pub fn add(data: &DataDirectory, news: &ExitRecord) -> Result<(), Error> {
     let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
     let mut record = read(data)?;
-    if !record.merge(news) {
+    let has_changed = record.merge(news);
+    if !has_changed {
         return Ok(());
     }
     let path = data.path(names::EXIT_RECORD);

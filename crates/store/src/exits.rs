@@ -194,7 +194,8 @@ impl ExitStore {
         }
     }
 
-    /// Stores a partial exit that the operator has just signed. If a note marks this exit as dropped, the note is deleted.
+    /// Stores a partial exit that the operator has just signed. If the operator dropped this exit earlier, the files that record that
+    /// decision are deleted.
     ///
     /// # Errors
     /// The exit's file cannot be written.
@@ -204,8 +205,8 @@ impl ExitStore {
         self.write(key, exit)
     }
 
-    /// Moves the notes about dropped exits to `successor`, the exit store for the new key shares. A note applies to a validator, so the
-    /// note stays valid when the key shares change.
+    /// Moves the notes about dropped exits to `successor`, the exit store for the new key shares. A note concerns the validator and not its
+    /// key share. So the note stays valid when the key shares change.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         for note in self.notes() {
             let path = successor.notes_directory().join(note.file_name());

@@ -99,8 +99,9 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// A stored registration is dropped if its timestamp is more than [`CLOCK_TOLERANCE_S`] in the future. New registrations may have any
-/// timestamp. Each validator then keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future.
+/// Each affected validator keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future. A
+/// registration from the file does not count if it is dated more than [`CLOCK_TOLERANCE_S`] ahead. That limit does not apply to the new
+/// `registrations`.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -173,7 +174,7 @@ pub struct LastPaid {
 /// Reads the fee recipients that the node used most recently. Also returns the time at which they were stored. A validator is listed only
 /// if its recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
-    // The file of former fee recipients also lists the current ones.
+    // Despite its name, the file of former fee recipients also lists the most recent ones.
     let path = former::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: former::read(&path), noted: written_at }

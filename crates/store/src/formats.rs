@@ -142,8 +142,8 @@ impl Format {
         let mut text: String =
             text.lines().map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()).collect();
         // Pasted text often lacks its closing braces, and some content may be missing too. In a signed document, an invalid signature
-        // reveals such a loss. In an unsigned document, such as a signing history, nothing would reveal it. So add the braces only to a
-        // signed document.
+        // reveals such a loss. In an unsigned document, such as a signing history, nothing would reveal it. So restore the closing braces
+        // only in a signed document.
         let is_signed =
             [Format::COMPLETE_EXIT, Format::PARTIAL_EXIT, Format::PARTIAL_DEPOSITS].contains(&self);
         if is_signed && text.ends_with(['"', ']', '}']) {
@@ -194,13 +194,12 @@ impl Format {
     /// Turns an error of the JSON parser into a message for the user.
     fn describe_problem(self, file: &[u8], parser_error: &str) -> String {
         if Format::of(file) != Some(self) {
-            // Only `self` is expected here. If the file has another known format, `Format::mistaken` returns a message that names it.
+            // The file does not look like the expected format. If it looks like another known format, name that format.
             let expected_formats = [self];
             if let Some(message) = Format::mistaken(file, &expected_formats) {
                 return message;
             }
-            // The file has another format, so a "missing field" error from the parser says nothing useful. Leave that error out of the
-            // message.
+            // The file has no known format. A "missing field" error then says nothing useful, so leave it out of the message.
             let detail = if parser_error.contains("missing field") {
                 String::new()
             } else {
@@ -208,6 +207,7 @@ impl Format {
             };
             return format!("it is not {}{detail}", self.name);
         }
+        // The file looks like the expected format, so it must be damaged.
         let (cause, position) = parser_error.rsplit_once(" at line ").unwrap_or((parser_error, ""));
         let damage = if cause.contains("EOF while parsing") {
             "its end is cut off".to_owned()
@@ -255,6 +255,7 @@ fn field_at(file: &[u8], place: &str) -> Option<String> {
     let mut parts: Vec<&str> = before.rsplitn(5, '"').collect();
     parts.reverse();
     let [_, name, colon, _value, ""] = parts[..] else { return None };
+    // The name goes into an error message, so accept only a short word of lower-case letters and underscores.
     let is_name =
         name.len() <= 32 && name.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
     if is_name && colon.trim() == ":" { Some(name.to_owned()) } else { None }

@@ -41,8 +41,8 @@ pub struct LedgerControl {
 }
 
 impl LedgerControl {
-    /// Returns the latest epoch in which the ledger has permitted anything, or the current epoch if that is later. A ceremony needs this
-    /// epoch before replacing the key shares.
+    /// Returns the later of two epochs: the current epoch, and the highest epoch for which the ledger has permitted a signature. A ceremony
+    /// needs this epoch before replacing the key shares.
     ///
     /// # Errors
     /// - An earlier ceremony has already set the shares' expiry.
@@ -138,10 +138,11 @@ impl LedgerControl {
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
         // The node might be running elsewhere, and this file might be only a copy of its ledger.
         let is_unsafe_on_copy = match command {
-            // A copy lacks later signatures.
+            // A copy lacks whatever the node has signed since, so it could report too early an epoch.
             Command::SignedUpTo => true,
-            // A new promise in a copy of the ledger would not stop the node from signing. So the command is safe only if the ledger already
-            // holds a promise for the same or an earlier epoch.
+            // This command promises that the key shares sign no block or attestation after `last_epoch`. Writing that promise to a copy
+            // would not stop the node from signing. So the command is safe only if the ledger already holds a promise for the same or an
+            // earlier epoch.
             Command::Promise(last_epoch) => {
                 let is_already_promised =
                     ledger.handover().is_some_and(|stored| stored.last_epoch <= last_epoch);

@@ -78,8 +78,8 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 
 /// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
 ///
-/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root is taken from the ledger, or else from the declared
-/// history.
+/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root is taken from the ledger. Without a ledger, it is taken
+/// from the *declared* history, an EIP-3076 file that waits to be imported.
 ///
 /// # Errors
 /// The errors of [`open_ledger`]. However, a ledger in use by another process is not an error here.
@@ -120,8 +120,8 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, genesis_root: Option<Root>)
 fn require_writable(ledger: &Path) -> Result<(), Error> {
     let real_path = ledger.canonicalize().unwrap_or_else(|_| ledger.to_owned());
     let parent = real_path.with_file_name("");
-    // A bare file name has an empty parent, which cannot be opened. Prefix `.` to fix that. `join` ignores the prefix if `parent` is
-    // absolute.
+    // A bare file name has an empty parent, which is not a usable path. So put `./` in front of the parent. If the parent is absolute,
+    // `join` leaves it unchanged.
     let directory = Path::new(".").join(parent);
     let files =
         ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&real_path, suffix));
@@ -153,9 +153,9 @@ pub struct ImportOutcome {
 /// Imports a signing history, and creates the ledger if it is missing. The history must name each validator by its public key, not by the
 /// key of a share.
 ///
-/// After a crash, no validator may be in the ledger without its signing history. So the history of new validators is first written to a
-/// file, the *declaration*. The declaration is imported once it covers all new validators. Until then, a validator's history is imported
-/// only if the ledger already has that validator.
+/// A crash must never leave a validator in the ledger without its signing history. So the histories of validators that are new to the
+/// ledger first go into a file, the *declaration*. The declaration is imported once it covers all new validators. Until then, `history` is
+/// imported only for the validators that the ledger already has.
 ///
 /// # Errors
 /// The history is for another network, an epoch or slot is out of range, or a file cannot be used.
@@ -195,8 +195,8 @@ pub fn import(
     Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Writes `to_declare` to the declaration file. `new_validators` lists the validators that the ledger lacks. Returns the new validators
-/// that still have no signing history.
+/// Writes the signing history `to_declare` to the declaration file, from which the ledger later imports it. `new_validators` lists the
+/// validators that the ledger lacks. Returns the new validators that still have no signing history.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,
@@ -205,12 +205,12 @@ fn write_declaration(
     ledger_exists: bool,
 ) -> Result<Vec<GroupKey>, Error> {
     if ledger_exists {
-        // Declare only the validators that the ledger lacks. For the other validators, the declared history would be outdated. A lost
-        // ledger must not be rebuilt from such a history.
+        // Declare only the validators that the ledger lacks. For the other validators, the ledger may hold later signatures than
+        // `to_declare` does. If the ledger were lost and then rebuilt from the declaration, those signatures would be missing.
         let new_keys: BTreeSet<_> = new_validators.iter().map(|key| key.0).collect();
         to_declare.data.retain(|validator| new_keys.contains(&validator.pubkey));
     }
-    // The existing declaration file will be overwritten, so include its content in the new file.
+    // The declaration file will be overwritten, so also include the histories that were declared earlier.
     let all = [to_declare].into_iter().chain(earlier_histories);
     let merged = Interchange::join(all).map_err(|error| rules_error(data.ledger(), error))?;
     let listed_keys = merged.keys();
@@ -222,8 +222,9 @@ fn write_declaration(
     Ok(still_without_history)
 }
 
-/// Reads the history files that await import. Skips any file that cannot be renamed, because an import marks a file as used by renaming it.
-/// An unmarked file would become outdated, and a lost ledger would then be rebuilt from that outdated history.
+/// Reads the history files that await import. Skips any file that cannot be renamed. An import renames its file, so that the file is never
+/// imported again. A file that kept its name could later be used to rebuild a lost ledger. That ledger would lack everything signed since
+/// the first import.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -237,8 +238,8 @@ fn import_for_all_validators(
     history: &Interchange,
     strategy: Strategy,
 ) -> Result<Imported, Error> {
-    // Once a ledger exists, the node runs the doppelganger check only if a marker file requests it. This function creates the ledger, so
-    // write that marker first.
+    // Once a ledger exists, the node runs the doppelganger check only if a marker file requests it. This function may create the ledger. So
+    // if the check is still due, write the marker first.
     if awaits_doppelganger_check(data)? {
         write_doppelganger_marker(data)?;
     }
@@ -259,7 +260,7 @@ fn import_for_known_validators(
     // `open_unowned` registers no validators, and `import` skips unknown ones.
     let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
     let conflicts = with_ledger_path(path, ledger.import(history, strategy))?.conflicts;
-    // A conflict is listed only once.
+    // `report` may already list some of these conflicts. Remove those first, so that none appears twice.
     report.conflicts.retain(|conflict| !conflicts.contains(conflict));
     report.conflicts.extend(conflicts);
     Ok(report)
@@ -276,13 +277,16 @@ pub fn declared(data: &DataDirectory) -> Result<Option<(PathBuf, Interchange)>, 
     let mut found = Vec::new();
     for file in declaration::find(data)? {
         let history = read_history(&file)?;
-        // Skip a file that cannot be marked as imported. Otherwise, a lost ledger would later be rebuilt from that outdated file.
+        // Skip a file that cannot be marked as imported. Such a file would still await import after the node has signed more. A lost ledger
+        // would then be rebuilt from the file, without those later signatures.
         if declaration::require_markable(&file).is_ok() {
             found.push((file, history));
         }
     }
-    if let Some(never_signed) = found.iter().position(|(_, history)| directory::is_empty_history(history)) {
-        return Ok(Some(found.swap_remove(never_signed)));
+    let position_of_empty_history =
+        found.iter().position(|(_, history)| directory::is_empty_history(history));
+    if let Some(position) = position_of_empty_history {
+        return Ok(Some(found.swap_remove(position)));
     }
     let Some(file) = found.first().map(|(file, _)| file.clone()) else { return Ok(None) };
     let joined = Interchange::join(found.into_iter().map(|(_, history)| history));
@@ -315,7 +319,8 @@ pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, E
 /// Returns the owner's validators that the ledger lacks. `known` lists the ledger's validators, and `network` is the ledger's genesis
 /// validators root.
 ///
-/// Returns nothing if the ledger belongs to another cluster or network. Opening that ledger then fails with a clearer error.
+/// Returns an empty list if the ledger belongs to another cluster or network. That mismatch is reported later with a clearer error, when
+/// the ledger is opened.
 fn missing_from_ledger(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
     let has_own_validator = owner.validators.iter().any(|key| known.contains(key));
     let is_of_this_cluster = known.is_empty() || has_own_validator;
@@ -409,8 +414,8 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 
 /// Returns the first validator that has no signing history in the `declared` files.
 ///
-/// After the import, a file is renamed. Otherwise a lost ledger would be rebuilt from that outdated file. So files that cannot be renamed
-/// do not count.
+/// A file counts only if it can be renamed to mark it as imported. An unmarked file would be imported again if the ledger were lost. The
+/// rebuilt ledger would then lack every signature made since the first import.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -423,7 +428,8 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
 
 /// Returns the error for a validator that has no usable history.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
-    // A history file is skipped if it cannot be renamed. If such a file lists the validator, name that file in the error.
+    // An import must rename its history file, so it skips a file that cannot be renamed. If the validator's history is in a skipped file,
+    // name that file in the error.
     let with_validator = declared.into_iter().find(|declaration| declaration.history.keys().contains(&key.0));
     if let Some(Declaration { path, marking_error: Some(cause), .. }) = with_validator {
         return Error::Unmarkable { path: ledger.to_owned(), declaration: path, cause };
@@ -431,7 +437,8 @@ fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration
     Error::NoHistory { path: ledger.to_owned(), key }
 }
 
-/// Tries the import on an in-memory ledger. That way, a refused file leaves no empty ledger on disk.
+/// Checks that `history` can be imported, by importing it into a ledger in memory. That way, a refused history leaves no empty ledger on
+/// disk.
 ///
 /// # Errors
 /// The history does not match the network of `owner`, or has an epoch or slot out of range.

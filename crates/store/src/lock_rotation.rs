@@ -101,9 +101,9 @@ impl NodePaths {
         if self.data.ledger().is_symlink() || is_mount_point(self.data.ledger()) {
             return Err(self.ledger_is_symlink_or_mount_point());
         }
-        // A lock rotation writes the new keystores at the top level of the directory. After that, the loader ignores subdirectories. So the
-        // directory must already have Phalanx's own layout: each keystore is at the top level, is named `keystore-*`, and states its public
-        // key.
+        // A switch writes the new keystores at the top level of the keystore directory. The loader would then ignore any keystores in
+        // subdirectories. So the directory must already have Phalanx's own layout: each keystore is at the top level, is named
+        // `keystore-*`, and states its public key.
         let has_phalanx_layout = |(path, public_key): (&Path, Option<PublicKeyBytes>)| {
             let has_usual_name =
                 path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"keystore-"));
@@ -214,10 +214,11 @@ impl LockRotation {
         addresses: Option<&[u8]>,
     ) -> Result<(), Error> {
         self.require_no_change_under_way()?;
+        // Write all files into a draft directory first. A single rename then puts them in place.
         let draft = LockRotation { directory: self.directory.with_extension("recovering") };
         remove_directory(&draft.directory)?;
-        // `begin` needs a suggestion ID, which a recovered lock lacks. Pass the lock hash instead. It matches no suggestion, so no
-        // suggestion is wrongly reported as done.
+        // `begin` needs a suggestion ID, which a recovered lock lacks. Pass the lock hash instead. That hash equals no real suggestion ID,
+        // so no suggestion is wrongly reported as done.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
         if let Some(json) = addresses {
@@ -263,20 +264,19 @@ impl LockRotation {
     pub fn abandon(&self, id: Id) -> Result<PathBuf, Error> {
         let archive = self.directory.with_file_name(names::FORMER_LOCKS);
         make_directory(&archive)?;
-        let kept = (1_u32..)
-            .map(|number| archive.join(format!("abandoned-{id}-{number}")))
-            .find(|path| !path.exists());
-        let kept = kept.expect("a directory has fewer files than there are numbers");
-        rename_if_there(&self.directory, &kept)?;
-        sync_parent(&kept)?;
+        let mut numbered_paths = (1_u32..).map(|number| archive.join(format!("abandoned-{id}-{number}")));
+        let first_free_path = numbered_paths.find(|path| !path.exists());
+        let destination = first_free_path.expect("a directory has fewer files than there are numbers");
+        rename_if_there(&self.directory, &destination)?;
+        sync_parent(&destination)?;
         sync_parent(&self.directory)?;
-        Ok(kept)
+        Ok(destination)
     }
 
-    /// Restores the next lock from the archive. The node archives that lock when the key shares of `present` seem to have been replaced.
-    /// Call this when the operator declares that those shares are still current. Returns whether a lock was restored.
+    /// Moves an archived next lock back into place. Returns whether a lock was moved. A node archives its next lock when the key shares of
+    /// `present` seem to have been replaced. Call this when the operator declares that they were not replaced after all.
     ///
-    /// The archived lock adds validators. The archive may hold this node's only copy of their key shares.
+    /// The archived lock adds validators, and the archive may hold this node's only copy of the new validators' key shares.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.
@@ -311,7 +311,8 @@ impl LockRotation {
             return Ok(None);
         }
         let lock = cluster_files::load_lock(&output.join(names::LOCK))?;
-        Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
+        let last_epoch = last_old_epoch(&output.join(names::SIGNING_HISTORY))?;
+        Ok(Some(NextLock { lock, last_epoch }))
     }
 
     /// Reads the next lock, and runs the same checks on it as a node does at startup. Returns `None` if there is no next lock.

@@ -20,7 +20,7 @@ pub struct ParcelStore {
     labels: BTreeMap<PathBuf, Label>,
 }
 
-/// Reads the file of a parcel.
+/// Reads a file that holds a *parcel*: an encrypted copy of a node's key shares.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.

@@ -69,8 +69,8 @@ impl WatermarkFile {
         WatermarkFile { path: data.path(names::PEER_WATERMARKS), lock_hash }
     }
 
-    /// Converts the file of peer watermarks to the next lock. That lock may list the operators in different positions. The watermarks of
-    /// operators that have left are dropped. Does nothing unless the file belongs to the former lock.
+    /// Renumbers the peers in the file of peer watermarks, because the next lock may list the operators in different positions. The
+    /// watermarks of operators that have left are dropped. Does nothing unless the file belongs to the former lock.
     pub(crate) fn carry_over(data: &DataDirectory, former: &cluster::Lock, next: &cluster::Lock) {
         let file = WatermarkFile::of(data, former.lock_hash);
         let Ok(content) = file.read() else { return };
@@ -79,7 +79,9 @@ impl WatermarkFile {
         }
         let operators = former.operators().unwrap_or_default();
         let new_position = |peer: PeerIndex| {
-            let share = next.share_index(&operators.get(usize::from(peer.0))?.public_key).ok()?;
+            let operator = operators.get(usize::from(peer.0))?;
+            let share = next.share_index(&operator.public_key).ok()?;
+            // Share numbers start at 1, but peer indices start at 0.
             Some(PeerIndex(share.number() - 1))
         };
         let old = to_memory(content);
@@ -109,10 +111,10 @@ impl WatermarkFile {
     }
 
     fn read(&self) -> Result<Content, String> {
-        let nothing = self.to_file_content(&PeerMemory::default());
+        let empty_content = self.to_file_content(&PeerMemory::default());
         let length = match fs::metadata(&self.path) {
             Ok(metadata) => metadata.len(),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(nothing),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(empty_content),
             Err(error) => return Err(error.to_string()),
         };
         if length > MAX_BYTES {

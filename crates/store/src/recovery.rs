@@ -11,8 +11,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The maximum size of the files that this module reads.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then asks for a new
-/// backup.
+/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then asks its operator
+/// to make a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()

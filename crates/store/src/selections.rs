@@ -91,7 +91,7 @@ impl SelectionStore {
         }
         let bytes = codec.encode_partials(set);
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        // If the queue is full, the set is dropped. That only costs some aggregations after a restart.
+        // If the queue is full, the set is dropped. At worst, the node then misses some aggregation duties after a restart.
         if let Ok(reservation) = Arc::clone(&self.queue_budget).try_acquire_many_owned(size) {
             let _ = self.sender.try_send(Entry { file: file_name(epoch, from), bytes, now, reservation });
         }
@@ -121,6 +121,7 @@ fn load(directory: &Path, codec: &Codec, now: Epoch) -> Vec<(PeerIndex, PartialS
                 });
                 sets.extend(decoded);
             }
+            // The file is for an epoch that is not needed, so delete it.
             Some(_) => drop(fs::remove_file(&path)),
             None => {}
         }

@@ -22,8 +22,9 @@ const MIN_KEYS_FOR_BATCHED_CHECK: usize = 100;
 pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, Error>> {
     let points: Vec<_> = keys.iter().map(|key| min_pk::PublicKey::uncompress(key)).collect();
     let on_curve: Vec<blst_p1_affine> = points.iter().flatten().map(|point| (*point).into()).collect();
+    let identity = blst_p1_affine::default();
     let passed_batch_check = on_curve.len() >= MIN_KEYS_FOR_BATCHED_CHECK
-        && !on_curve.contains(&blst_p1_affine::default())
+        && !on_curve.contains(&identity)
         && are_in_subgroup(&on_curve, &mut Coefficients::new(seed));
     // If the batched check was skipped or has failed, check each point by itself.
     let validate = |point: Result<min_pk::PublicKey, BLST_ERROR>| {
@@ -53,6 +54,7 @@ pub(super) fn are_all_nonzero_in_subgroup(
 /// Whether all points are in the subgroup. The function picks 64 random subsets of the points, and checks the sum of each subset. The
 /// points must be on the curve.
 fn are_in_subgroup(points: &[blst_p1_affine], coefficients: &mut Coefficients) -> bool {
+    // Each point gets one random coefficient, which serves as its 64-bit mask.
     let coefficients = coefficients.take(points.len());
     // Bit i of a point's mask says whether the point is in subset i.
     let masks: Vec<u64> = coefficients

@@ -51,10 +51,11 @@ impl Factor {
 /// Each random factor has 18 digits in base 13. For each digit position, the signatures are summed with their digits as weights. That gives
 /// 18 independent random sums, and each sum gets a subgroup check.
 ///
-/// The smallest prime in the cofactor is 13. So a signature outside the subgroup passes one check with a probability of at most 1/13, and
-/// almost never passes all 18.
+/// The smallest prime that divides the curve's cofactor is 13. So a signature outside the subgroup passes one check with a probability of
+/// at most 1/13, and almost never passes all 18.
 pub(super) fn mix(signatures: &[blst_p2_affine], factors: &[Factor]) -> Option<blst_p2> {
     let mut total = blst_p2::default();
+    // Start at the highest digit position, and combine the 18 sums by Horner's rule.
     for place in (0..PLACES).rev() {
         let sum = sum_at(place, signatures, factors);
         if !G2::is_in_subgroup(&sum) {
@@ -81,7 +82,8 @@ fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> bl
             buckets[index].push(if digit < 0 { G2::negate(signature) } else { *signature });
         }
     }
-    // Add the buckets to a running sum from the highest digit down. The bucket of digit d then enters the total d times.
+    // The bucket of digit d must count d times. So go from the highest digit down to 1. Each step adds one bucket to `running`, and then
+    // adds `running` to `total`. The bucket of digit d is part of `running` for the last d steps.
     let mut running = blst_p2::default();
     let mut total = blst_p2::default();
     for bucket in buckets.iter().rev() {

@@ -40,7 +40,7 @@ pub fn decode_sharings(
         return None;
     }
 
-    // Decode the first `threshold` share keys of each validator.
+    // Decode only the first `threshold` share keys of each validator. They determine all its other keys.
     let x_coordinates: Vec<u8> = (1..=threshold).collect();
     let threshold = usize::from(threshold);
     let mut decoded = Vec::new();
@@ -73,7 +73,8 @@ pub fn decode_sharings(
 
 /// Returns one validator's keys, if the `computed` points match their encodings in `sharing`.
 ///
-/// `decoded` holds the first share keys. `computed` holds the remaining share keys, followed by the group key.
+/// `decoded` holds the first share keys, which were decoded from `sharing`. `computed` holds the keys that were interpolated from them: the
+/// remaining share keys, followed by the group key.
 fn confirm_keys(
     sharing: &CompressedSharing<'_>,
     decoded: &[blst_p1_affine],

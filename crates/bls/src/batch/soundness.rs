@@ -195,7 +195,7 @@ fn coefficients_have_all_their_bits() {
     let coefficients = Coefficients::new([9; 32]).take(COUNT);
     for bit in 0..COEFFICIENT_BYTES * 8 {
         let is_set = |coefficient: &&[u8]| (coefficient[bit / 8] & (1 << (bit % 8))) != 0;
-        let set = coefficients.chunks_exact(COEFFICIENT_BYTES).filter(is_set).count();
-        assert!(set.abs_diff(COUNT / 2) < 200, "bit {bit} is set in {set} of {COUNT}");
+        let times_set = coefficients.chunks_exact(COEFFICIENT_BYTES).filter(is_set).count();
+        assert!(times_set.abs_diff(COUNT / 2) < 200, "bit {bit} is set in {times_set} of {COUNT}");
     }
 }

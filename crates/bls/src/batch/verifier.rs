@@ -121,8 +121,8 @@ impl<'a> Verifier<'a> {
         if all_hold == Some(true) {
             return vec![true; entries.len()];
         }
-        // The batch has failed the subgroup check (`None`) or the pairing check. Keep only the signatures that are in the subgroup and are
-        // not the identity, and verify them.
+        // The batch has failed the subgroup check (`None`) or the pairing check (`Some(false)`). A signature is invalid if it is outside
+        // the subgroup or is the identity. Verify only the other signatures.
         let positions: Vec<usize> = (0..entries.len())
             .filter(|position| is_nonzero_in_subgroup(&entries[*position].signature))
             .collect();
@@ -206,7 +206,8 @@ impl<'a> Verifier<'a> {
             let mut by_key: BTreeMap<[u64; 6], (blst_p1_affine, Terms<G2>)> = BTreeMap::new();
             for (entry, scalar) in terms() {
                 let key: blst_p1_affine = entry.key.into();
-                // Grouping by x-coordinate puts a key and its negation together. For the negated key, negate the hash instead.
+                // The keys K and −K have the same x-coordinate, so they fall into one group. The group stores only its first key. If this
+                // entry's key is the negation of the stored key, negate the hash, because e(−K, H) = e(K, −H).
                 let x_coordinate = key.x.l;
                 let (stored_key, hash_terms) =
                     by_key.entry(x_coordinate).or_insert_with(|| (key, Terms::default()));
@@ -251,10 +252,9 @@ impl<C: Curve> Terms<C> {
 
 /// Computes Σ scalarᵢ·pointᵢ for each list of terms. No list may be empty.
 fn sums<C: Curve>(term_lists: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
-    let sums: Vec<C::Projective> = if term_lists
-        .iter()
-        .all(|Terms(points, _)| points.len() <= MAX_TERMS_OF_SHORT_SUM)
-    {
+    let are_all_lists_short =
+        term_lists.iter().all(|Terms(points, _)| points.len() <= MAX_TERMS_OF_SHORT_SUM);
+    let sums: Vec<C::Projective> = if are_all_lists_short {
         let pairs: Vec<_> = term_lists.iter().map(|terms| terms.pairs(bits.div_ceil(8))).collect();
         public_multiples::sums::<C>(&pairs)
     } else {

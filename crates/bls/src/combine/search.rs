@@ -36,8 +36,8 @@ impl Combination<'_> {
         self.verify_suspects(&self.without_quorum(failed));
         self.combine_good(failed);
 
-        // A task with a combined signature has enough good partial signatures to interpolate all the others. So compare each suspect
-        // partial signature with its interpolated value. That is cheaper than a pairing.
+        // A task is *settled* once it has a combined signature. Its good partial signatures then determine what each suspect must be. So
+        // interpolate that value, and compare the suspect with it. That is cheaper than a pairing check.
         let mut unsettled = Vec::new();
         for index in failed {
             let task = &mut self.tasks[*index];
@@ -52,8 +52,8 @@ impl Combination<'_> {
         self.verify_suspects(&unsettled);
     }
 
-    /// Verifies the tasks' partial signatures with one batch check per share. If a batch fails and has more than one signature, all its
-    /// signatures become suspects.
+    /// Verifies the tasks' partial signatures with one batch check per share. A failed batch does not show which signature is invalid. So
+    /// its signatures become suspects, unless it has only one.
     fn verify_share_by_share(&mut self, tasks: &[usize]) {
         for group in self.group_by_share(tasks).into_values() {
             let (locations, entries) = self.reject_unusable(&group);
@@ -74,7 +74,7 @@ impl Combination<'_> {
     /// Groups the untested partial signatures of `tasks` by key share.
     ///
     /// A group takes at most one signature from each task. If a task has several signatures by the same share, they go into separate
-    /// groups. The number in the map's key tells those groups apart.
+    /// groups. So a group's key has two parts: the share, and the number of earlier signatures by that share in the same task.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {
@@ -140,11 +140,12 @@ impl Combination<'_> {
         }
     }
 
-    /// Combines the verified partial signatures, and stores each result that verifies. A result fails only if the share keys do not match
-    /// the group key.
+    /// Combines each task's verified partial signatures, and stores the combined signature if it is valid. It can be invalid only if the
+    /// share keys do not match the group key.
     fn combine_good(&mut self, tasks: &[usize]) {
         let mut candidates = self.combine_partials(tasks, PartialStatus::Good);
-        // A combination of valid partial signatures is in the subgroup. But it can be the identity if the share keys are inconsistent.
+        // Valid partial signatures always combine to a point in the subgroup, so no subgroup check is needed. But inconsistent share keys
+        // can yield the identity point, which is not a valid signature.
         candidates.retain(|candidate| !is_identity(&candidate.signature));
         let entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
         for (candidate, verdict) in candidates.iter().zip(self.verifier.judge(&entries)) {

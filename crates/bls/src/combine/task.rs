@@ -73,8 +73,8 @@ impl<'a> Task<'a> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }
 
-    /// Marks each suspect as good or bad, without a pairing. Needs `threshold` good partial signatures. Interpolating them gives the valid
-    /// signature of every other share.
+    /// Marks each suspect partial signature as good or bad, without a pairing. The task must already have `threshold` good partial
+    /// signatures, which determine a polynomial. A suspect is good if it lies on that polynomial.
     pub(super) fn judge_suspects(&mut self, threshold: usize) {
         let mut good_shares = self.shares_with(PartialStatus::Good);
         good_shares.truncate(threshold);

@@ -32,7 +32,8 @@ pub(crate) fn of_generator(secret: &blst_scalar) -> blst_p1 {
 pub(crate) struct Multiples<C: Curve>(Vec<C::Affine>);
 
 impl<C: Curve> Multiples<C> {
-    /// Builds the table, which costs about as much as a dozen scalar multiplications.
+    /// Builds a table of the multiples of `point`. The table has one row for each place of a base-32 scalar. A row holds 1 to 16 times its
+    /// place's unit. The first place's unit is `point`. Building the table costs about as much as a dozen scalar multiplications.
     pub(crate) fn new(point: &C::Affine) -> Multiples<C> {
         let mut multiples = Vec::with_capacity(PLACES * MAX_MAGNITUDE);
         let mut unit = *point;
@@ -123,8 +124,10 @@ fn add_affine(
     let x = field::subtract(&field::subtract(&field::square(&slope), &left.x), &right.x);
     let y = field::subtract(&field::multiply(&slope, &field::subtract(&left.x, &x)), &left.y);
     let mut sum = blst_p2_affine { x, y };
-    G2::assign_if(are_identities[0], &mut sum, right);
-    G2::assign_if(are_identities[1], &mut sum, left);
+    // The formula above does not hold for the identity. If one point is the identity, the sum is the other point.
+    let [is_left_identity, is_right_identity] = are_identities;
+    G2::assign_if(is_left_identity, &mut sum, right);
+    G2::assign_if(is_right_identity, &mut sum, left);
     sum
 }
 
@@ -132,6 +135,7 @@ fn add_affine(
 fn signed_digits(number: &[u8; 32]) -> [i8; PLACES] {
     let mut carry = 0;
     std::array::from_fn(|place| {
+        // Each digit takes `WIDTH` (5) bits of the number. These bits can span two bytes.
         let byte = place * WIDTH / 8;
         let bit = place * WIDTH % 8;
         let next = number.get(byte + 1).copied().unwrap_or_default();

@@ -229,7 +229,8 @@ fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
 /// Applies the endomorphism ψ (Galbraith and Scott, 2008), which conjugates the coordinates and multiplies x and y by constants.
 fn psi(point: &blst_p2) -> blst_p2 {
     static CONSTANTS: LazyLock<[blst_fp2; 2]> = LazyLock::new(|| {
-        // ψ(P) = −Z·P for any point P of the subgroup. So solve for ψ's constants from one sample point and its multiple.
+        // ψ(P) = −Z·P for any point P of the subgroup, where −Z is the curve's parameter. So one sample point P and its image −Z·P are
+        // enough to solve for ψ's constants.
         let sample = hash_to_g2(b"any point", b"psi");
         let points = G2::to_affine(&[sample, G2::multiply(&sample, &Scalar::from_u64(Z))]);
         let original = points[0];

@@ -89,8 +89,9 @@ impl RestoredShares {
     /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` tells which lock each peer runs.
     /// `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
     ///
-    /// The shares count as current if the operator has confirmed them, or if all peers run this node's lock. A threshold of peers is not
-    /// enough, because a group of outdated nodes could be cut off from the rest.
+    /// The shares count as replaced if more than f peers announce key shares that this node has never had. Here, f is the number of faulty
+    /// nodes that the cluster tolerates. Otherwise, the shares count as current if the operator has recently confirmed them, or if all
+    /// peers run this node's lock. A threshold of peers is not enough, because a group of outdated nodes could be cut off from the rest.
     ///
     /// The peers in `peers_with_last_epoch` have key shares that expire, so newer shares might exist. Such a peer never confirms the
     /// restored shares.
@@ -178,12 +179,13 @@ impl Holder {
 }
 
 impl Retention {
-    /// Decides whether the former key shares may be deleted `now`. These shares expired after `last_epoch`. `holders` describes the new
-    /// shares of each operator, including this node's operator.
+    /// Decides whether the former key shares may be deleted `now`. `last_epoch` is the last epoch in which they could sign. `holders`
+    /// describes the new shares of each operator, including this node's operator.
     ///
     /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
     ///
-    /// It would not be enough to wait for a threshold of operators. Up to f of them may lie, which would leave too few new shares to sign.
+    /// Reports from only a threshold of operators would not be enough. A faulty operator may report new shares that it does not have. The
+    /// cluster could then be left with too few new shares to sign.
     pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {

@@ -82,7 +82,7 @@ impl SharesState {
     /// Determines the state of the node's key shares. If the returned variant holds an epoch, the present shares may sign up to and
     /// including that epoch.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
-        // The board of suggestions shows that this operator leaves.
+        // A completed suggestion has removed this operator from the cluster.
         if let Some(last) = facts.leaves_after {
             return SharesState::Removed(last);
         }
@@ -91,12 +91,12 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The cluster has new key shares, but this node cannot use them yet. If this node is still in the ceremony, it already holds its
-        // new shares and lacks only the new cluster lock.
+        // The operators' reports (`ends`) prove that the cluster has new key shares. But this node has no handover scheduled.
         if let Some(last) = facts.ends.last_epoch() {
             if facts.ends.is_removed() {
                 return SharesState::Removed(last);
             }
+            // A node that is still in the ceremony already holds its new shares, and lacks only the new cluster lock.
             return if is_in_ceremony { SharesState::LacksLock(last) } else { SharesState::Behind(last) };
         }
         // The ledger has promised to sign nothing after `last`, but no new key shares are known to exist. If a ceremony is running, the
@@ -111,8 +111,8 @@ impl SharesState {
         SharesState::by_peers(facts.peers)
     }
 
-    /// Decides whether the peers contradict this node's key shares. The shares count as contradicted if more than f peers announce the hash
-    /// of unknown shares.
+    /// Decides whether the peers contradict this node's key shares. They do if more than f peers announce the hash of unknown shares. Here,
+    /// f is the number of faulty nodes that the cluster tolerates.
     ///
     /// Do not call this if the node knows the last epoch of its shares. The node must keep signing through that epoch, even if its peers
     /// already announce the new shares.

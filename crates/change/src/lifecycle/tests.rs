@@ -5,7 +5,7 @@ use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version, 
 
 use super::*;
 use crate::node_state::{Markers, NodeState};
-use crate::parcel::{Generation, Label, RecoveryKey, RecoveryKeys};
+use crate::parcel::{Generation, Label, RecoveryKey, RecoveryKeys, recipients_hash};
 use crate::{Body, Content, Ends, Evidence, Id, LockSummary, Statement, Suggestion};
 
 const SLOT_NS: i64 = 12_000_000_000;

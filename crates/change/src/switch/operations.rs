@@ -76,8 +76,8 @@ impl Plan {
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // A lock that only adds validators keeps the present key shares. If those shares have since been replaced, the next lock is
-        // obsolete: archive it instead of switching.
+        // If the next lock only adds validators, it relies on the present key shares. But another change may have replaced those shares.
+        // The next lock is then obsolete, so archive it, unless the switch has already begun.
         let only_adds_validators = self.last_epoch.is_none();
         if only_adds_validators && self.have_shares_ended && !self.has_begun {
             return vec![ArchiveNextLock];
@@ -92,8 +92,8 @@ impl Plan {
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // We may have crashed before reporting that the old lock was replaced, so add our signed report now. Do not add it after a
-        // recovery, because a recovery can skip locks.
+        // Each node signs a report that the old lock was replaced. We may have crashed before doing so, so add our report now. A recovery
+        // can skip locks, so add no report if the next lock was recovered.
         let add_own_report = !self.is_recovered;
         operations.push(StoreReplacementProofs { add_own_report });
         // No other copy of the new keystores exists. So move them all into place first, and only then archive the old keystores.

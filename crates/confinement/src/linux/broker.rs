@@ -187,7 +187,8 @@ impl Broker<'_> {
     }
 }
 
-/// Returns a list of rights. Any one of these rights is enough to open a file with `flags`.
+/// Returns the rights that allow opening a file with `flags`. Any one of them is enough. An empty list means that these flags are never
+/// allowed.
 fn rights_to_open(flags: OFlags) -> &'static [Right] {
     let uses_only = |allowed: OFlags| allowed.contains(flags);
     let is_appending = flags.contains(OFlags::WRONLY | OFlags::APPEND);

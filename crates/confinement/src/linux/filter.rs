@@ -63,8 +63,8 @@ type Condition = (u8, SeccompCmpOp, c_int);
 /// A condition is `(position, comparison, value)`. For example, `(0, Eq, 5)` means that the first argument must equal 5.
 fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
     let mut rows = vec![
-        // Libraries call `openat` with `AT_FDCWD`. The filter traps such calls, and the handler takes over. The handler itself calls
-        // `openat` with a directory descriptor. So allow that form of the call, but only for reading.
+        // Allow `openat` only for reading, and only with a directory descriptor. The handler calls it that way. Libraries pass `AT_FDCWD`
+        // instead, so their calls trap to the handler.
         (SYS_openat, vec![(0, Ne, AT_FDCWD), (2, MaskedEq(MODIFYING_FLAGS as u64), 0)]),
         (SYS_clone, vec![(0, MaskedEq(CLONE_THREAD as u64), CLONE_THREAD)]),
         (SYS_tgkill, vec![(0, Eq, std::process::id().cast_signed())]),
@@ -103,7 +103,8 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
 
 /// Installs the seccomp filter for this thread and its future children.
 pub(super) fn apply() -> io::Result<()> {
-    // Compare 32 bits, because the kernel reads only the lower half of these arguments.
+    // A condition tests one argument of a system call. The kernel reads only the lower 32 bits of the tested arguments, so compare only
+    // those bits.
     let condition = |(position, comparison, value): Condition| {
         SeccompCondition::new(position, SeccompCmpArgLen::Dword, comparison, value.cast_unsigned().into())
     };
@@ -115,7 +116,9 @@ pub(super) fn apply() -> io::Result<()> {
         let rule = compiled.and_then(SeccompRule::new);
         rules.entry(call).or_default().push(rule.map_err(io::Error::other)?);
     }
-    install(rules, SeccompAction::Trap, SeccompAction::Allow)
+    let default_action = SeccompAction::Trap;
+    let action_if_listed = SeccompAction::Allow;
+    install(rules, default_action, action_if_listed)
 }
 
 /// Tests whether seccomp is available, by installing an allow-all filter on this thread.

@@ -134,6 +134,7 @@ unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> R
     // SAFETY: the caller guarantees that a descriptor argument is valid.
     let file = |descriptor: usize| Some(unsafe { BorrowedFd::borrow_raw(descriptor as c_int) });
     let is_descriptor = |argument: usize| argument as c_int >= 0;
+    // Asks the broker to carry out an operation on behalf of this confined process.
     let forward = |operation, numbers: [usize; 2], paths, descriptor| {
         ask_broker(operation, numbers, paths, descriptor).map(|_| 0)
     };

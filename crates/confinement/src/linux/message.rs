@@ -51,7 +51,8 @@ pub(super) fn send(
     retry_on_intr(|| rustix::net::sendmsg(socket, parts, &mut control, flags | SendFlags::NOSIGNAL)).map(drop)
 }
 
-/// Receives one message. Returns an empty slice if the peer has closed the socket, or `None` if the message does not fit the buffer.
+/// Receives one message, and up to two file descriptors sent with it. The returned message is an empty slice if the peer has closed the
+/// socket. It is `None` if the message does not fit the buffer.
 pub(super) fn receive<'a>(
     socket: &OwnedFd,
     buffer: &'a mut [u8],

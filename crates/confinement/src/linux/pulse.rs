@@ -47,7 +47,8 @@ pub fn send_pulse(child: u32) {
     unsafe { libc::kill(child.cast_signed(), libc::SIGCONT) };
 }
 
-/// Starts the thread that suspends this process whenever the parent's heartbeat stops. The process must be [detached](super::detach).
+/// Starts a thread that waits for the *pulse*, a `SIGCONT` that the parent process sends regularly. Whenever the pulse stops, the thread
+/// suspends this process. This process must be [detached](super::detach).
 ///
 /// # Errors
 /// The thread cannot be started.

@@ -36,9 +36,9 @@ const DRAFT: &str = ".converting";
 /// of steps.
 ///
 /// # Errors
-/// A keystore cannot be opened, or the disk fails. The conversion also fails if a keystore is a symbolic link, or if the directory has the
-/// layout of a validator client. The file with the new passphrase must not be inside the directory. The conversion is atomic: an error
-/// never leaves a mix of old and new keystores in use.
+/// Fails if a keystore cannot be opened or is a symbolic link, or if the disk fails. Also fails if the directory has the layout of a
+/// validator client, or contains the file with the new passphrase. The conversion is atomic: an error never leaves a mix of old and new
+/// keystores in use.
 pub fn convert_directory(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -83,6 +83,7 @@ fn convert(
         let _ = fs::remove_dir_all(&draft);
         return Err(error);
     }
+    // After this rename, keystores are read only from `CONVERTED`, until `install_converted` has replaced the old files.
     rename(&draft, &directory.join(CONVERTED))?;
     sync(directory)?;
     install_converted(directory)?;
@@ -112,8 +113,8 @@ const PASSPHRASE_INSIDE_DIRECTORY: &str =
 
 /// Checks that the keystores can be converted in place.
 ///
-/// Fails if a keystore is a link. Fails if the directory has the layout of a validator client, because that client may still need the files
-/// unchanged. Also fails if the file with the new passphrase lies inside the directory.
+/// Fails if there are no keystores, or if a keystore is a symbolic link. Fails if the directory has the layout of a validator client,
+/// because that client may still need the files unchanged. Also fails if the file with the new passphrase lies inside the directory.
 fn require_convertible(
     directory: &Path,
     keystores: &[FoundKeystore],
@@ -212,7 +213,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     // Move each copy over the old file of the same name.
     for (file, copy) in files.iter().zip(&copies) {
         rename(copy, &same_name_in(file, directory))?;
-        // If a new keystore has no password file, remove the old keystore's password file.
+        // `file` is either a keystore or a `.txt` password file. If it is a keystore without a password file, remove the old keystore's
+        // password file.
         let password = file.with_extension("txt");
         let is_keystore = *file != password;
         let lacks_password_file = is_keystore && !password.exists();
@@ -223,8 +225,8 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
     }
     sync(directory)?;
 
-    // A crash could leave `.converted` half deleted, and Phalanx would still load keystores from it. So rename the directory before
-    // deleting it.
+    // Phalanx loads keystores from `.converted` as long as that directory exists. So a crash must not leave it half deleted. Rename it to
+    // `scratch` first, and delete it there.
     fs::remove_dir(&scratch).map_err(failed)?;
     rename(&converted, &scratch)?;
     sync(directory)?;

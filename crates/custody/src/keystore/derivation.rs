@@ -156,7 +156,7 @@ impl Pbkdf2 {
 
 /// Normalizes a password as EIP-2335 requires: NFKD, without control characters (C0, DEL, C1), encoded as UTF-8.
 ///
-/// So a line break at the end of a password file is not part of the password.
+/// A line break is a control character. So a line break at the end of a password file is not part of the password.
 pub(super) fn normalized(password: &str) -> Zeroizing<Vec<u8>> {
     // Allocate the full capacity now, because a growing vector would leave copies of the password in freed memory. NFKD normalization can
     // expand a character by a factor of at most 18.

@@ -157,9 +157,11 @@ impl KeystoreDirectory {
     /// Returns how many threads to use, at most `wanted`. The number is reduced so that all key derivations together fit into
     /// `MAX_MEMORY_BYTES`.
     fn threads(&self, wanted: usize) -> usize {
-        let memory = self.keystores.iter().map(|found| found.keystore.memory_bytes()).max().unwrap_or(0);
-        let by_memory = usize::try_from(MAX_MEMORY_BYTES / memory.max(1)).unwrap_or(usize::MAX);
-        wanted.min(by_memory).max(1)
+        let bytes_per_thread =
+            self.keystores.iter().map(|found| found.keystore.memory_bytes()).max().unwrap_or(0);
+        let threads_that_fit =
+            usize::try_from(MAX_MEMORY_BYTES / bytes_per_thread.max(1)).unwrap_or(usize::MAX);
+        wanted.min(threads_that_fit).max(1)
     }
 
     /// Decrypts one keystore with its own password, or else with the passphrase.

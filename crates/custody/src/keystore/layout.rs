@@ -66,6 +66,7 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
     if uses_client_layout {
         paths = search(root, &mut broken)?;
     }
+    // Lighthouse's `validator_definitions.yml` is not a keystore. It says which passwords to use, and which keys are disabled.
     let mut definition_files: Vec<PathBuf> =
         paths.extract_if(.., |path| name(path) == definitions::NAME).collect();
     let definitions_in_root = root.join(definitions::NAME);
@@ -111,7 +112,9 @@ fn read_definitions(files: &[PathBuf]) -> (BTreeMap<PublicKeyBytes, OwnPassword>
         match definitions::read(path, &mut disabled) {
             Ok(passwords) => defined_passwords.extend(passwords),
             // Only warn: the passwords might be found elsewhere. A keystore without a password reports its own error later.
-            Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
+            Err(why) => {
+                tracing::warn!(topic = "sign", %why, "passwords are not read")
+            }
         }
     }
     (defined_passwords, disabled)
@@ -132,7 +135,8 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         // Read one entry more than the limit allows, to detect that the limit is exceeded.
         let paths = match entries(&directory, remaining_entries + 1) {
             Err(error) => {
-                // A mounted disk has a `lost+found` directory that only the root user can read.
+                // Report every unreadable directory except `lost+found`. A mounted disk has that directory, and only the root user can read
+                // it.
                 if name(&directory) != "lost+found" {
                     unreadable.push(error);
                 }
@@ -215,6 +219,7 @@ fn password_of(
     if let Some(password) = key.and_then(|key| defined_passwords.get(&key)) {
         return Some(password.clone());
     }
+    // Walk up from the keystore's directory to `root`, and look for a password directory beside each directory on the way.
     let mut directories = keystore.ancestors().skip(1).take_while(|directory| directory.starts_with(root));
     directories.find_map(|directory| password_in_sibling(directory, &beside, key)).map(OwnPassword::File)
 }
@@ -256,5 +261,6 @@ fn is_named_by_key(path: &Path) -> bool {
 fn numbers_of(path: &Path) -> (bool, Vec<u64>) {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let numbers: Vec<u64> = stem.split(['-', '_']).filter_map(|part| part.parse().ok()).collect();
-    (numbers.is_empty(), numbers)
+    let sorts_last = numbers.is_empty();
+    (sorts_last, numbers)
 }

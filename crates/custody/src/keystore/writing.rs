@@ -49,7 +49,8 @@ impl Encryption {
         if passphrase.length() == 0 {
             return Err(KeystoreFault::NoPassword);
         }
-        // A passphrase chosen by a person may be weak, so use scrypt instead of the cheaper PBKDF2.
+        // A passphrase chosen by a person may be weak, so use scrypt even if the cheaper PBKDF2 was requested. The only exception is
+        // `Insecure`, which is for tests and test networks.
         let protection = if requested == Protection::Insecure { requested } else { Protection::Scrypt };
         DerivedKey::fresh(passphrase.expose(), protection).map(Encryption::Passphrase)
     }
@@ -109,8 +110,8 @@ pub fn write_directory_unless_stopped(
         write_keystore(&path, &keystore, password.as_ref(), 0o444).map(Some)
     })?;
     // `None` marks a keystore that was skipped because writing stopped early.
-    let if_complete: Option<Vec<_>> = written.into_iter().collect();
-    let Some(files) = if_complete else { return Ok(false) };
+    let files_if_none_skipped: Option<Vec<_>> = written.into_iter().collect();
+    let Some(files) = files_if_none_skipped else { return Ok(false) };
     sync_all(directory, &files.concat())?;
     Ok(true)
 }

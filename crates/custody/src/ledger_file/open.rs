@@ -60,7 +60,8 @@ pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Er
     let (database, has_log) = access::copy(path)?;
     let in_memory = || {
         let mut connection = Connection::open_in_memory()?;
-        connection.deserialize_read_exact("main", &database[..], database.len(), true)?;
+        let is_read_only = true;
+        connection.deserialize_read_exact("main", &database[..], database.len(), is_read_only)?;
         connection.pragma_update(None, "trusted_schema", false)?;
         connection.pragma_update(None, "cell_size_check", true)?;
         Ok(connection)
@@ -133,7 +134,7 @@ fn read(
     examine_database(path, &connection)?;
     let header = Header::read(&connection).map_err(|error| ledger_error(path, error))?;
     // The in-use mark means that the ledger was not closed cleanly. Its latest records are then in the write-ahead log. Without those
-    // records, the node could sign a slashable message.
+    // records, the node could sign a slashable message. So fail if the log is missing.
     if header.is_in_use && !has_log {
         return Err(Error::LedgerLogMissing { path: path.to_owned() });
     }
@@ -260,6 +261,7 @@ impl SqliteStore {
         self.record_owner(lock_hash)?;
         self.mark_in_use(true)?;
         self.start_log()?;
+        // `record_owner` has added the new validators to the file. Add them to the cached contents too.
         contents.validators.extend(self.added.iter().map(|key| (*key, Floor::default())));
         self.contents = Some(contents);
         Ok(())
@@ -271,13 +273,13 @@ impl SqliteStore {
     /// for it.
     pub(super) fn start_log(&mut self) -> Result<(), StoreError> {
         self.checkpoint("PASSIVE")?;
-        // Rewrite the schema version to force a commit. SQLite would skip the update of an unchanged row, but always writes the page that
-        // holds the version.
+        // The commit must write a page without changing any data. SQLite always writes the schema version, even if it is unchanged. So set
+        // that version to its current value.
         self.change(|connection, _| connection.pragma_update(None, "user_version", version_of(connection)?))
     }
 
-    /// Merges the write-ahead log, so that only the database file remains after closing. If the disk fails, the log stays until the ledger
-    /// is opened again.
+    /// Prepares the ledger for closing. Merges the write-ahead log into the database file, so that only that file remains. If the disk
+    /// fails, the log stays until the ledger is opened again.
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         self.mark_in_use(false)?;
         self.checkpoint("TRUNCATE")?;
@@ -337,6 +339,7 @@ fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
         connection.execute_batch(TABLES)?;
         connection.pragma_update(None, "application_id", APPLICATION_ID)?;
         connection.pragma_update(None, "user_version", BASE_SCHEMA_VERSION)?;
+        // This is the header row. Its `id` is 1, and its `in_use` is 0.
         connection
             .execute("INSERT INTO ledger VALUES (1, ?1, ?2, 0, ?3)", (network, lock_hash, &digest.0))?;
         checkpoint(&connection, "TRUNCATE")

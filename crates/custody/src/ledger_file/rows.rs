@@ -20,10 +20,10 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    /// Returns the validator's row in the form that is hashed into the digest. The row includes the validator's *floor*. Nothing below the
-    /// floor is signed.
+    /// Returns the validator's row in the form that is hashed into the digest. The row includes the validator's *floor*: the epochs and the
+    /// slot below which the ledger permits no signature.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
-        // The default is never used, because `set_floor` has already refused numbers that do not fit into a column.
+        // `set_floor` has already refused numbers that do not fit into a column. So this conversion cannot fail.
         let floors = floor_to_columns(&self.floor).unwrap_or_default();
         Row::Validator { id: self.id, group_key: key.0.as_bytes(), floors }
     }

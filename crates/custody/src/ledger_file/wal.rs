@@ -35,7 +35,8 @@ pub(super) fn examine(log: &[u8]) -> Wal {
     if is_one_transaction(&header, tail, first_damaged_in_tail) { Wal::Sound } else { Wal::Damaged }
 }
 
-/// Applies the log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be [`Wal::Empty`].
+/// Applies the write-ahead log's complete commits to the database's bytes, as SQLite's checkpoint would. The log must not be
+/// [`Wal::Empty`].
 pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
     let Some(header) = Header::read(log) else { return };
     let Frames { frames, committed_count, .. } = header.frames(log);

@@ -40,7 +40,8 @@ pub(super) fn decrypt(
     let (point, text) = sealed.split_first_chunk::<POINT_BYTES>()?;
     let (text, tag) = text.split_first_chunk::<SHARE_BYTES>()?;
     let tag = <[u8; TAG_BYTES]>::try_from(tag).ok()?;
-    let (cipher, nonce) = derive_cipher(key, &PublicKey::from_bytes(point).ok()?).ok()?;
+    let ephemeral_key = PublicKey::from_bytes(point).ok()?;
+    let (cipher, nonce) = derive_cipher(key, &ephemeral_key).ok()?;
     let mut text = Zeroizing::new(*text);
     cipher.decrypt_inout_detached(&nonce.into(), &[], text.as_mut_slice().into(), &tag.into()).ok()?;
     SecretKey::from_bytes(&text).ok()

@@ -173,6 +173,7 @@ impl Instance {
         let mut responses = Vec::new();
         let mut accused = Vec::new();
         for (dealer, deal) in self.received.deals.iter() {
+            // A stored deal has a share only if that share was valid.
             let is_right = deal.content.share.is_some();
             responses.push(Response { dealer: dealer.0.into(), is_right });
             if !is_right {
@@ -188,8 +189,8 @@ impl Instance {
         self.send(plan, PedersenMessage::Responses(message), out);
     }
 
-    /// Reveals the shares that we dealt to `accusers`, the members that have complained about us. Their number must be below the threshold,
-    /// or the revealed shares would expose our secret.
+    /// Reveals the shares that we dealt to `accusers`, the members that have complained about us. There must be fewer accusers than the
+    /// threshold. Otherwise, the revealed shares would expose our secret.
     fn send_justifications(
         &mut self,
         plan: &Plan,
@@ -255,8 +256,8 @@ impl Instance {
             deal.content.share.clone().expect("settled: all shares are right")
         };
         let (commitment, secret) = match plan.cluster_to_reshare() {
-            // A resharing interpolates between `old.threshold` dealers. All operators must pick the same dealers, so take the dealers with
-            // the lowest indices.
+            // A resharing interpolates the new keys from the deals of `old.threshold` dealers. All operators must pick the same dealers, so
+            // take those with the lowest indices.
             Some(old) => {
                 let mut commitments = Vec::new();
                 // The exact capacity prevents a reallocation, which would leave copies of the shares in freed memory.
@@ -267,6 +268,7 @@ impl Instance {
                 }
                 (Commitment::interpolate(&commitments)?, recover(&shares)?)
             }
+            // A new key is the sum of all dealers' contributions.
             None => {
                 let commitments: Vec<_> =
                     self.received.deals.iter().map(|(_, deal)| &deal.content.commitment).collect();

@@ -109,7 +109,8 @@ impl Received {
         if !members.is_empty() {
             return members;
         }
-        // An accused dealer may be silent because a complaint never reached it. So list that dealer's accusers too.
+        // A dealer that is accused of a bad deal must answer with a justification. It may be silent because an accuser's complaint never
+        // reached it. So list the accusers of each silent dealer too.
         let accusations = self.accusations();
         let silent_dealers = self.justifications.missing(accusations.keys().copied());
         let accusers = silent_dealers.iter().flat_map(|dealer| accusations[dealer].iter().copied());
@@ -152,17 +153,18 @@ fn read_deals(
     from: PeerIndex,
     deals: &Deals,
 ) -> Result<ReceivedDeal, Cause> {
-    let mut members: Vec<u32> = deals.deals.iter().map(|deal| deal.member).collect();
-    members.sort_unstable();
-    let are_in_range = members.last().is_none_or(|last| *last < plan.members().len() as u32);
-    let are_distinct = members.windows(2).all(|pair| pair[0] != pair[1]);
+    let mut recipients: Vec<u32> = deals.deals.iter().map(|deal| deal.member).collect();
+    recipients.sort_unstable();
+    let are_in_range = recipients.last().is_none_or(|highest| *highest < plan.members().len() as u32);
+    let are_distinct = recipients.windows(2).all(|pair| pair[0] != pair[1]);
     let is_from_dealer = plan.is_dealer(from) && deals.dealer == u32::from(from.0);
     if !is_from_dealer || !are_in_range || !are_distinct {
         return Err(Cause::OperatorIndex);
     }
     check_length(validator, plan.threshold(), &deals.commitment)?;
     let commitment = read_commitment(validator, deals.commitment.iter().map(PublicKey::from_bytes))?;
-    // In a resharing, a dealer must distribute its old share. Any other secret would change the validator's key.
+    // In a resharing, the secret that a dealer splits must be its old share. Any other secret would change the validator's key. The
+    // commitment's constant term is the public key of that secret.
     if plan.old_share(from, validator).is_some_and(|share| share.0 != commitment.constant()) {
         return Err(Cause::OldShare(validator));
     }
@@ -193,10 +195,11 @@ fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result
     if !is_well_formed {
         return Err(Cause::OperatorIndex);
     }
-    let has_response = |dealer: PeerIndex, is_right: bool| {
-        responses.responses.contains(&Response { dealer: dealer.0.into(), is_right })
+    let is_approved = |dealer: PeerIndex| {
+        let approval = Response { dealer: dealer.0.into(), is_right: true };
+        let complaint = Response { dealer: dealer.0.into(), is_right: false };
+        responses.responses.contains(&approval) && !responses.responses.contains(&complaint)
     };
-    let is_approved = |dealer: PeerIndex| has_response(dealer, true) && !has_response(dealer, false);
     Ok(dealers.into_iter().filter(|dealer| !is_approved(*dealer)).collect())
 }
 

@@ -24,8 +24,7 @@ pub(super) fn session<'a>(
         walker.put_bytes(&key.to_bytes());
         walker.merkleize(start);
     }
-    // This cannot fail, because the limit equals the length.
-    walker.merkleize_list("nodes", list, count, count).expect("the list is as long as it is");
+    walker.merkleize_list("nodes", list, count, count).expect("the list's limit equals its length");
     walker.root()
 }
 

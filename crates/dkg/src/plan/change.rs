@@ -170,6 +170,7 @@ impl Plan {
         };
         let old_position = if outcome.joining.contains(&me) { None } else { Some(me) };
         check_shares(&keys, &shares, old_position)?;
+        // Fail if fewer than `old_threshold` participants hold old shares.
         outcome.dealers(old_threshold)?;
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let threshold = new_definition.signing_threshold()?;
@@ -270,6 +271,7 @@ impl Outcome {
         if leaving.is_empty() {
             return Err(ChangeError::Nothing);
         }
+        // The members are the operators who stay in the cluster.
         let members: Vec<PeerIndex> = nodes.keys().copied().filter(|peer| !leaving.contains(peer)).collect();
         if members.is_empty() {
             return Err(ChangeError::NoOperator);

@@ -98,7 +98,7 @@ impl Engine {
     /// Halts or resumes the signing of attestations and blocks.
     ///
     /// Pass `true` while more than f peers announce key shares from an unknown cluster lock. The cluster may have replaced this node's
-    /// shares, so signing halts. When signing resumes, the withheld requests are retried.
+    /// shares, so signing halts. Signing requests are withheld during the halt, and are retried when `false` is passed.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -109,13 +109,14 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet. Either our beacon nodes contradict the source checkpoint, or they
     /// have not confirmed it. In the second case, this function asks them for their checkpoints.
     ///
-    /// A quorum can agree on a source checkpoint that this node never checked. Refusing to sign helps only if the threshold is above the
-    /// quorum. Otherwise, the quorum can sign without us.
+    /// A consensus quorum can decide on a source checkpoint that this node never checked. If that quorum also reaches the signing
+    /// threshold, it can sign without us, and refusing is useless. So the source is checked only if the threshold is above the quorum.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
         let local = &self.beacon.local;
-        if self.config.threshold <= qbft::quorum(self.config.peers) {
+        let can_quorum_sign_without_us = self.config.threshold <= qbft::quorum(self.config.peers);
+        if can_quorum_sign_without_us {
             return None;
         }
         match local.confirmed(epoch, self.now) {
@@ -163,7 +164,7 @@ impl Engine {
         if response.is_ok() {
             self.note_time(duty, |times| &mut times.permitted);
         }
-        // Revoke the permit for a validator if another process of this node may have signed a conflicting message for that validator.
+        // Another process of this node may have signed conflicting messages for some validators. Revoke the permit for those validators.
         let conflicting_keys =
             response.as_ref().map(|permit| self.keys_in_conflict(permit)).unwrap_or_default();
         let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
@@ -179,8 +180,8 @@ impl Engine {
         key: &GroupKey,
         signing_root: Root,
     ) -> Result<(), Reason> {
-        // This test must come before the early return for non-slashable duties. Some of those duties also stop during a doppelganger check,
-        // or after a slashing.
+        // Some non-slashable duties must stop during a doppelganger check, or after a slashing. So this test must come before the early
+        // return for non-slashable duties.
         if let Some(reason) = self.holds_back(duty.kind) {
             return Err(reason);
         }

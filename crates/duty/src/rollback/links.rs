@@ -43,8 +43,8 @@ impl Links {
         }
     }
 
-    /// Returns when the peer's current link began. A link is a series of queries without a gap. Returns `None` if the peer has been silent
-    /// for too long.
+    /// Returns when the peer's current link began. A *link* is a period in which the peer's regular queries reach this node without a gap.
+    /// Returns `None` if the peer has been silent for too long.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_heard.0);

@@ -48,8 +48,8 @@ impl OwnDuplicates {
         }
     }
 
-    /// Records a peer's reply. If the peer sees a second process of this node, `other` is that process's ID. `None` withdraws the peer's
-    /// earlier report.
+    /// Records a peer's reply. If the peer sees a second process of this node, `other` is that process's ID. If `other` is `None` or our
+    /// own process ID, the peer's earlier report is removed.
     pub(crate) fn note_reply(&mut self, peer: PeerIndex, other: Option<InstanceId>, now: Time) {
         match other {
             Some(other) if other != self.me => {
@@ -61,17 +61,18 @@ impl OwnDuplicates {
         }
     }
 
-    /// Drops expired reports and recomputes whether this node runs twice. Returns the new status if it has changed.
+    /// Recomputes whether this node runs as two processes, from the peers' reports of another process. Drops expired reports first. Returns
+    /// the new status if it has changed.
     pub(crate) fn update(&mut self, now: Time) -> Option<DuplicateStatus> {
         let timeout_ns = self.timeout_ns;
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
-        // Of two processes, the older one sorts first.
+        // An older process has a lower ID.
         let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
         // Up to `self.faults` peers may lie, so require reports from more peers than that.
         let does_older_process_run = reports_of_older_process().count() > self.faults;
         if does_older_process_run {
-            // This process must not sign while an older one runs. Peers report the older process, but a peer's restart can briefly
-            // interrupt those reports. So stay silent for one slot after the latest report.
+            // This process must not sign while an older one runs. A peer that restarts may briefly stop reporting the older process,
+            // although that process still runs. So stay silent for one slot after the latest report.
             let slot_ns = timeout_ns / REPORT_TIMEOUT_SLOTS;
             let latest_report_ns = reports_of_older_process().map(|(_, at)| at.0).max();
             self.silent_until = latest_report_ns.map(|at_ns| Time(at_ns.saturating_add(slot_ns)));

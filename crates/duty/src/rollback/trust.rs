@@ -15,6 +15,7 @@
 //! has received all our messages since time T, a lost signature is also older than T. The node takes T or the start of this process,
 //! whichever is earlier. [`FormerSignatures`] converts that time to an epoch and a slot. The node signs only for later epochs and slots.
 
+mod claims;
 mod clearance;
 mod floor_write;
 mod progress;
@@ -25,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
-use slashing::{AttestationEpochs, Behind, FormerSignatures, Watermark};
+use slashing::{Behind, FormerSignatures, Watermark};
 
 pub(crate) use self::clearance::{ChainTime, Clearance};
 use self::floor_write::FloorWrite;
@@ -114,7 +115,8 @@ impl Trust {
 
     /// Returns which attestations and blocks may be signed now.
     pub(crate) fn clearance(&self) -> Clearance {
-        // The peers' claims determine the ledger's new floors. Sign nothing until the ledger has stored those floors.
+        // The peers report what they have seen this node sign, and their reports raise the ledger's floors. Sign nothing until the ledger
+        // has stored the raised floors.
         if self.floor_write != FloorWrite::Done {
             return Clearance::Nothing;
         }
@@ -122,6 +124,7 @@ impl Trust {
             return Clearance::Everything;
         }
         match self.lost_bound {
+            // The ledger may have lost signatures, but none of them is above `lost_bound`.
             Some(lost_bound) => Clearance::Above(lost_bound, self.common_floor),
             None => Clearance::Nothing,
         }
@@ -167,7 +170,7 @@ impl Trust {
         }
     }
 
-    /// Returns the start time of the peer's claim. The peer claims to have seen all of this node's signatures since then.
+    /// Returns the time since which the peer claims to have seen every signature of this node.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // To see our signatures, the peer must both be recording and be connected to us. So use the later of the two start times.
         let recording_since = *self.recording_since.get(peer)?;
@@ -184,9 +187,9 @@ impl Trust {
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. If the
-    /// claim shows signatures that this process did not send, the ledger might lack them. This method then schedules a write to raise the
-    /// ledger's floors.
+    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. The claim
+    /// may show signatures that this process did not send. The ledger might lack those signatures, so this method schedules a write that
+    /// raises the ledger's floors.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. A claim above `limit` cannot be correct.
     /// Returns whether the claim had to be capped.
@@ -204,14 +207,14 @@ impl Trust {
         let mut exceeds_limit = false;
         let mut stored_claim = Watermarks::new();
         for (key, highest) in claimed {
-            let possible = limit.cap_claim(highest);
-            if possible != highest {
+            let capped = limit.cap_claim(highest);
+            if capped != highest {
                 exceeds_limit = true;
             }
             // Leave out the signatures that this process has sent. They are no evidence of another process.
             let by_other_process = match sent_by_this_process.get(&key) {
-                Some(sent) => possible.beyond(*sent),
-                None => possible,
+                Some(sent) => capped.beyond(*sent),
+                None => capped,
             };
             if by_other_process != Watermark::default() {
                 stored_claim.insert(key, by_other_process);
@@ -260,7 +263,8 @@ impl Trust {
         self.began = now;
     }
 
-    /// Advances the rollback check. If the ledger becomes trusted now, returns the reason.
+    /// Advances the rollback check, which guards against a ledger that has lost signatures. If the ledger becomes trusted now, returns the
+    /// reason.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
         // Call `confirmed_at` before the early return. The call records when the peers first confirmed the clock, and that time is needed
         // if trust is revoked later.
@@ -270,8 +274,8 @@ impl Trust {
         }
         self.peers_vouched_since =
             earliest(self.peers_vouched_since, self.claims_complete_since(now, window));
-        // All signatures made after `known_since` are known. Older signatures may be missing from the ledger. So the node waits for their
-        // duties to expire before it trusts the ledger. If there is no `known_since`, reset that wait.
+        // All signatures made after `known_since` are known. Older signatures may be missing from the ledger, so wait until their duties
+        // have expired. `lost_bound` holds the highest epoch and slot of those duties. Without a `known_since`, that bound is unknown.
         let Some(known_since) = self.all_signatures_known_since(clock_confirmed_at, now, window) else {
             self.lost_bound = None;
             return None;
@@ -307,8 +311,9 @@ impl Trust {
         let highest_lost = highest_signable_by(lost_until, window);
         let current_slot = window.slot_at(now);
         let is_wait_over = now >= after(lost_until, 2 * window.epoch_ns());
-        // The chain accepts no attestation from before the previous epoch. So once the wait is over, a floor is needed only if a lost
-        // attestation could be from the previous epoch or later.
+        // The code below raises the signing floor, so that no new signature can conflict with a lost one. But the chain accepts no
+        // attestation from before the previous epoch. So after the wait, the floor is needed only if a lost attestation could be from the
+        // previous epoch or later.
         let previous_epoch = Epoch(window.spec().epoch_of(current_slot).0.saturating_sub(1));
         let is_target_recent = highest_lost.last_target() >= previous_epoch;
         if is_wait_over && !is_target_recent {
@@ -363,12 +368,12 @@ impl Trust {
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Each peer claims that it has seen all our signatures since a certain time. Skips the f earliest times, because they may be lies, and
-    /// returns the next one.
+    /// Returns a time since which at least one honest peer has seen all our signatures. Each peer claims such a time, but up to f peers may
+    /// lie.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
-        // The f earliest times may be lies, so they are skipped.
+        // The f earliest times may all be lies, so take the next one.
         times.get(self.size.faults).copied()
     }
 
@@ -384,16 +389,16 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the assumed end time of this node's previous process. The clock may have been behind at startup. This function allows for
-    /// that, so its result can be later than `assumed_process_end`.
+    /// Returns the time at which this node's previous process is assumed to have ended. The result can be later than `assumed_process_end`,
+    /// because it allows for a clock that was behind at startup.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
-        // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was slow at startup.
+        // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
         let have_duties_expired = now >= after(assumed_end, 2 * window.epoch_ns());
         if have_duties_expired {
             return Some(assumed_end);
         }
-        // The clock might have been slow until it was confirmed. So assume that the previous process ran at least until one slot before
+        // The clock might have been behind until it was confirmed. So assume that the previous process ran at least until one slot before
         // `clock_confirmed_at`.
         let slot_before_confirmation = Time(clock_confirmed_at.0.saturating_sub(window.slot_ns()));
         Some(assumed_end.max(slot_before_confirmation))
@@ -404,8 +409,8 @@ impl Trust {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
         if tolerates_faulty_node || have_enough_peers_replied {
-            // Assume that the previous process ended when this process started. Either the cluster tolerates two processes of one node, or
-            // enough peers have replied without reporting a second process.
+            // Assume that the previous process ended when this process started. If the cluster tolerates a faulty node, it also tolerates
+            // two processes of this node. Otherwise, enough peers have replied without reporting a second process.
             return Some(self.began);
         }
         // Too few peers have replied to confirm that the previous process has ended. Assume that it ended one epoch after our start. Rely
@@ -433,7 +438,8 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
-        // This node's earlier processes ended before the first call of this method. Record the time of that call before any early return.
+        // This node's earlier processes have ended by the time this method is first called. Record that time, even if the method returns
+        // early.
         let earlier_processes_ended_by = *self.earlier_processes_ended_by.get_or_insert(now);
         let FloorWrite::Due(due_at) = self.floor_write else { return None };
         if now < due_at {
@@ -453,58 +459,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Whether a peer claims an unconfirmed source epoch for the validator. An epoch is confirmed if the ledger shows that epoch or a later
-    /// one, or if f + 1 peers do.
-    fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
-        let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
-        let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
-        let mut claimed_votes = self.claims.values().filter_map(|claim| claim.get(&validator.key)?.vote);
-        claimed_votes.any(|vote| vote.source > confirmed_source)
-    }
-
-    /// Returns the validator's floor according to the peers' claims. `former_bound` is the highest target and slot that an earlier process
-    /// of this node can have signed.
-    ///
-    /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
-    ///
-    /// Raising the source always needs f + 1 peers. A false source epoch would stop attestations until that epoch is final. A false target
-    /// epoch costs only one epoch of attestations.
-    fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
-        let claims = || self.claims.values().filter_map(|claim| claim.get(key));
-        let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
-        let claimed_slots = claims().filter_map(|claim| claim.block).collect();
-        let believed_target = self.highest_believed(claimed_targets, former_bound.last_target());
-        let believed_slot = self.highest_believed(claimed_slots, former_bound.last_slot());
-        let vote =
-            believed_target.map(|target| AttestationEpochs { source: self.agreed_source(key), target });
-        Watermark { vote, block: believed_slot }
-    }
-
-    /// Returns the highest claim that can be believed. Up to `limit`, the claim of a single peer is enough. A value above `limit` needs the
-    /// claims of f + 1 peers.
-    fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
-        let highest = *claimed.iter().max()?;
-        let capped = highest.min(limit);
-        match self.reached_by_honest_peer(claimed) {
-            Some(confirmed) => Some(capped.max(confirmed)),
-            None => Some(capped),
-        }
-    }
-
-    /// Returns the highest source epoch that f + 1 peers claim for the validator. At least one of these peers is honest. With too few
-    /// claims, returns epoch 0.
-    fn agreed_source(&self, key: &GroupKey) -> Epoch {
-        let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
-        self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))
-    }
-
-    /// Skips the f highest values, which may all be lies, and returns the next highest. An honest peer has claimed at least that value.
-    fn reached_by_honest_peer<T: Ord>(&self, mut claimed: Vec<T>) -> Option<T> {
-        claimed.sort_unstable();
-        claimed.into_iter().rev().nth(self.size.faults)
-    }
-
-    /// Finishes the write that [`Trust::take_floors`] has begun. Returns the signatures that peers have seen but the ledger lacked.
+    /// Finishes the write that raises the ledger's signing floors. [`Trust::take_floors`] began that write. Returns the validators for
+    /// which peers have seen a signature that the ledger lacked, and those peers.
     ///
     /// `outcome` is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
     pub(crate) fn finish_raising(
@@ -529,8 +485,9 @@ impl Trust {
 
     /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
     ///
-    /// A dispute means that the ledger might lack an attestation. So if a dispute arises in the first two epochs of the rollback check, the
-    /// node stops trusting the ledger. After those epochs, the missing attestation is too old to conflict with new ones.
+    /// A dispute means that the ledger might lack an attestation. In the first two epochs of the rollback check, that attestation could
+    /// conflict with new ones, so the node stops trusting the ledger. Later, the attestation is too old to conflict, so the node only
+    /// records the dispute.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {

@@ -115,8 +115,8 @@ impl AddressFile {
 
     /// Returns the addresses at which to dial the operators. `cli_peers` is the value of `--p2p-peers`.
     ///
-    /// Uses the entries of `cli_peers` that are not outdated. If an operator has no such entry, uses that operator's valid addresses from
-    /// `self`.
+    /// An entry of `cli_peers` names an operator by position. The entry is skipped as outdated if that position now belongs to another
+    /// operator. For an operator without a remaining entry, the valid addresses stored in `self` are used.
     fn merge_with_cli(&self, cli_peers: &[PeerAddress], operators: &[Operator]) -> Vec<PeerAddress> {
         let mut addresses: Vec<_> = cli_peers
             .iter()

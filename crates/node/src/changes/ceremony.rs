@@ -77,7 +77,8 @@ struct Running {
 }
 
 impl Ceremony {
-    /// Creates the state. If the data directory shows that a ceremony has begun, starts to watch that ceremony's deadline.
+    /// Creates this node's ceremony state. If the data directory names a suggestion whose ceremony has begun, spawns a task that watches
+    /// the ceremony's deadline.
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
@@ -111,7 +112,7 @@ impl Ceremony {
     /// Records on disk that the suggestion's ceremony has begun. The next call of [`Ceremony::poll`] starts the ceremony's task.
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
         self.context.lock_rotation().begin(id, &self.context.lock)?;
-        // Reset as after a restart: `new` reads the suggestion's ID from disk.
+        // Rebuild `self` as a restart would. `Ceremony::new` reads the `id` that was just written to disk.
         *self = Ceremony::new(Arc::clone(&self.context));
         Ok(())
     }
@@ -127,11 +128,11 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Polls the ceremony for `entry`, and starts or resumes it if needed. Returns `Some` if the ceremony has ended but has given this node
-    /// no new cluster lock.
+    /// Polls the ceremony for the suggestion in `entry`, and starts or resumes the ceremony if needed. Returns `Some` if the ceremony has
+    /// ended but has given this node no new cluster lock.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
-        // This node may have missed the end of the ceremony. The operator can then copy the new cluster lock from a peer to
-        // `finished_lock()`. The task then finishes the ceremony with that lock.
+        // If this node has missed the end of the ceremony, its operator can copy the new cluster lock from a peer to the path
+        // `finished_lock()`. The ceremony's background task then finishes with that lock.
         let was_lock_copied_by_hand = self.context.lock_rotation().finished_lock().exists();
         if self.running.is_some() {
             return self.poll_task(was_lock_copied_by_hand);
@@ -173,15 +174,15 @@ impl Ceremony {
     /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
     /// ceremony goes on, and also once the node has the new lock.
     ///
-    /// The operator can copy the new lock from a peer by hand. The task looks for that copy only at its start, so this function restarts
-    /// the task when the copy appears.
+    /// The operator can copy the new lock from a peer by hand. The task looks for that copy only when the task starts. So if the copy
+    /// appears later, this function aborts the task.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
         let Some(joined) = (&mut running.task).now_or_never() else {
+            // The task is still running.
             if is_copied_lock_new {
-                // Dropping the task aborts it. The next poll restarts the task, which then finds the cluster lock that the operator has
-                // copied by hand.
+                // Dropping the task aborts it. The next poll starts a new task, which finds the copied lock.
                 self.running = None;
             }
             return None;
@@ -296,7 +297,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
         if is_expiry_near {
             call_off.cancel();
         }
-        // Once the ceremony is called off, it has one slot to stop.
+        // The ceremony counts as stuck if it still runs one slot after it was called off.
         let is_stuck = was_called_off_a_slot_ago && is_ceremony_running();
         was_called_off_a_slot_ago = call_off.is_cancelled();
         if is_stuck && warned_in != Some(epoch) {
@@ -367,7 +368,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();
-    // Skip the readiness check when a ceremony resumes. It may be too late to abort that ceremony, so it must be able to finish.
+    // A ceremony that has already begun may be too far along to abort. So check readiness only before a new ceremony.
     let has_begun = lock_rotation.journal().exists();
     if !has_begun {
         check_ready_for_ceremony(context, content)?;

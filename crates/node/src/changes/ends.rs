@@ -21,8 +21,8 @@ impl KnownEnds {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
         let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
-        // Release 0.3.0 kept abandoned changes in separate files, which `read` loads too. Copy these changes into the file that stores the
-        // `Ends`, because backups include that file.
+        // Release 0.3.0 recorded each abandoned change in a marker file. `read` has merged these markers into `ends`. Write `ends` back to
+        // its own file, because backups include that file.
         let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -38,6 +38,7 @@ impl KnownEnds {
     /// Verifies another node's proofs that locks were replaced, and adds them to this node's proofs. New proofs are written to disk.
     pub(super) fn add_evidence(&self, evidence: &Evidence) -> Result<(), Refusal> {
         let mut outcome = Ok(());
+        // The closure returns whether the proofs have changed, and so need to be written.
         self.update(|proofs| match proofs.take_evidence(evidence) {
             Ok(is_new) => is_new,
             Err(refusal) => {
@@ -56,8 +57,8 @@ impl KnownEnds {
         let evidence = Evidence { reports: board.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
-        // A peer that still runs an older lock can verify only reports about that lock. So `Ends::report` signs our report again for each
-        // older lock with the same key shares.
+        // A peer that still runs an older lock can verify only reports about that lock. So pass each of our own reports to `report`, which
+        // signs it again for the older locks with the same key shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
@@ -65,7 +66,7 @@ impl KnownEnds {
         }
     }
 
-    /// Calls `modify` on the proofs, and writes them to disk if it returns true.
+    /// Calls `modify` on the proofs that cluster locks were replaced. Writes the proofs to disk if `modify` returns true.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
     fn update(&self, modify: impl FnOnce(&mut Ends) -> bool) {
@@ -80,8 +81,8 @@ impl KnownEnds {
         });
     }
 
-    /// Writes the proofs to disk. If that fails, sets `needs_write` so that the write is retried. Logs the failure only on the first
-    /// attempt.
+    /// Writes to disk the proofs that cluster locks were replaced. If that fails, sets `needs_write` so that the write is retried. Logs the
+    /// failure only on the first attempt.
     fn write_to_disk(&self, proofs: &Ends, is_first_attempt: bool) {
         let result = store::ends::write(&self.data, proofs);
         self.needs_write.store(result.is_err(), Ordering::SeqCst);

@@ -66,6 +66,7 @@ pub(super) async fn run(
         context.host.set_shares_expire(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
+        // Forget the earlier attempts at actions that are no longer due.
         jobs.keep_only(&actions);
         for action in actions {
             carry_out(action, &context, &mut jobs, &engine).await;

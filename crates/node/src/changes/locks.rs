@@ -91,7 +91,7 @@ impl Locks {
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
         // The old key shares sign until `last_epoch`, and the new shares begin after it. `last_epoch` is `None` if the change keeps the
-        // shares. In that case, keep the current `last_old_epoch`.
+        // shares. In that case, the shares still begin after the same epoch as in the present lock.
         let shares_begin_after = last_epoch.or(self.present.generation.last_old_epoch);
         let generation = Generation::of(&lock, shares_begin_after);
         let facts =

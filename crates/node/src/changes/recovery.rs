@@ -54,8 +54,8 @@ pub(super) struct RecoveryProtocol {
 /// replaced. Also keeps trying to reach disconnected peers and removed operators, over separate short-lived connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
-    // Reuse the node's connections. If a node has missed a cluster change, its key shares no longer match those of its peers.
-    // `with_meetings` lets such nodes still talk to each other.
+    // The carrier lets this protocol reuse the node's connections. A node that has missed a cluster change has other key shares than its
+    // peers, but must still reach them. `with_meetings` allows that.
     let carrier = Some(recovery.context.host.carrier().with_meetings());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
@@ -160,8 +160,9 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Exchanges proofs and parcels with one peer. An exchange starts on each new connection. It also starts when this node has a new
-    /// proof, or a new parcel of its own key shares. Otherwise, the exchange is repeated at growing intervals.
+    /// Exchanges *proofs* and *parcels* with one peer. A proof shows that a cluster lock was replaced. A parcel is an encrypted backup of
+    /// key shares. An exchange starts on each new connection. It also starts when this node has a new proof, or a new parcel of its own key
+    /// shares. Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
@@ -211,11 +212,13 @@ impl RecoveryProtocol {
         Some(response)
     }
 
-    /// Stores the operators' signed reports that locks were replaced. Logs a warning the first time that a node sends a forged report.
+    /// Stores the operators' signed reports that locks were replaced. Logs a warning the first time that the peer `from` sends a forged
+    /// report.
     fn store_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;
         }
+        // `add_evidence` verifies the reports. A report that fails the check counts as forged.
         let outcome = self.context.ends.add_evidence(evidence);
         if outcome.is_ok() {
             return;

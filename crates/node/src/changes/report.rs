@@ -57,7 +57,8 @@ impl Report {
             // The status also tracks which exits this operator has approved.
             if entry.approved().contains(&board.me()) {
                 let exits = entry.content().exits(board.lock());
-                self.context.status.exits.note_own(exits.into_iter().map(|(key, _)| key));
+                let exiting_validators = exits.into_iter().map(|(key, _)| key);
+                self.context.status.exits.note_own(exiting_validators);
             }
             states.insert(entry.id, state);
             views.push(view);
@@ -71,7 +72,8 @@ impl Report {
         let name = |operator| self.context.host.operator(operator);
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
-        // The board can show a lock change as `Done` before this node has switched to the new lock.
+        // `progress` is shown only for a lock change that is under way. That includes the state `Done`, because this node may not have
+        // switched to the new lock yet.
         let is_under_way = entry.content().changes_lock() && matches!(state, State::Agreed | State::Done);
         let progress = if is_under_way { progress } else { None };
         ChangeView {

@@ -75,8 +75,8 @@ impl Combining {
 /// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns false if too few of the
 /// signatures are valid.
 async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
-    // A suggestion has either registrations or exits, never both. So only one of the two lists below has entries. The signatures are in the
-    // same order as those entries.
+    // A suggestion has either registrations or exits, never both. So `roots` is filled from only one of these two lists, and `signatures`
+    // has the same order as that list.
     let registrations = entry.content().registrations(&context.lock);
     let exits = entry.content().exits(&context.lock);
     let fork_version = context.lock.definition.fork_version;
@@ -90,10 +90,12 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
     let Some(signatures) = combine(context, entry, roots).await else { return false };
     if exits.is_empty() {
         let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
-        apply_registrations(context, registrations.into_iter().zip(signatures).map(signed).collect()).await;
+        let signed_registrations = registrations.into_iter().zip(signatures).map(signed).collect();
+        apply_registrations(context, signed_registrations).await;
     } else {
         let signed = |((key, message), signature)| (key, SignedVoluntaryExit { message, signature });
-        context.chain.publish_exits(exits.into_iter().zip(signatures).map(signed).collect()).await;
+        let signed_exits = exits.into_iter().zip(signatures).map(signed).collect();
+        context.chain.publish_exits(signed_exits).await;
     }
     true
 }

@@ -30,19 +30,19 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     match lock_rotation.verified_next_lock(&config.membership()) {
         Ok(_) => Ok(lock_rotation.switch(&config.replaced_paths(), &key)?),
         Err(error) if config.data.node_state().phase == Phase::Switching => Err(error.into()),
-        // The next lock is unusable, so keep the present lock. The present key shares can still sign exits, even if they have expired. The
-        // running node checks the next lock again and reports the error.
+        // The next lock is unusable, so keep the present lock. Running with it is still useful, because even expired key shares can sign
+        // exits. The running node checks the next lock again and reports the error.
         Err(_) => Ok(()),
     }
 }
 
-/// Runs at the node's start. Fails if the operator has left the cluster. A switch to the next cluster lock may have become due while the
-/// node was stopped. If so, this function carries out the switch.
+/// Runs at the node's start. Fails if the operator has left the cluster. Switches to the next cluster lock if that switch became due while
+/// the node was stopped.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
         FirstAction::Refuse => {
-            // The node may have been killed before it archived its key shares, so that step is repeated.
+            // The operator has left the cluster. The node may have been killed before it archived its key shares, so archive them now.
             let lock = cluster_files::load_lock(config.data.lock())?;
             let key = cluster_files::load_key(&config.private_key_file)?;
             let files_in_use = config.replaced_paths();
@@ -66,7 +66,8 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     }
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;
-    // Look up the epoch only if new key shares are waiting and the switch has not begun.
+    // A next lock with a `last_epoch` has new key shares, which take over after that epoch. The current epoch is needed only for such a
+    // lock, and only if the switch has not begun.
     let mut current_epoch = None;
     if let Some(NextLock { lock, last_epoch: Some(_) }) = &next
         && node_state.phase != Phase::Switching
@@ -151,8 +152,7 @@ impl FirstStart {
         self.marker.remove()?;
         match self.decide(spec) {
             (_, FirstUse::Begin { trusted_since }) => Ok(trusted_since),
-            // We have already waited, so this arm is reached only if the clock was set back. To be safe, return `None`. The node then runs
-            // the rollback check.
+            // The caller has already waited, so this arm is reached only if the clock was set back. To be safe, require the rollback check.
             (_, FirstUse::WaitUntil(_)) => Ok(None),
         }
     }

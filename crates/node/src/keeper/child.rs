@@ -57,7 +57,8 @@ pub struct Program {
     pub log: Option<PathBuf>,
 }
 
-/// Starts the node's process, and passes its requests to `keeper` until the process ends. Returns a description of how it ended.
+/// Starts the node as a confined child process. The current process is its *keeper*, and passes the child's requests to `keeper`. Returns a
+/// description of how the child ended.
 ///
 /// The kernel kills the child when the calling thread ends.
 pub(crate) async fn run(
@@ -124,8 +125,8 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // The keeper sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. The keeper's current thread can
-    // block, for example when it logs to a paused terminal. So a separate task sends the pulse.
+    // This process sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. Send the pulse from a separate
+    // task, because the current thread can block, for example when it logs to a paused terminal.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {

@@ -92,13 +92,13 @@ impl Files {
         }
         // The node also writes files that are not in the table: the temporary file for the peers' watermarks, and the earnings files.
         let watermarks = path_of(names::PEER_WATERMARKS);
-        rights_by_path.insert(
-            watermarks.parent().unwrap_or(&watermarks).join(names::PEER_WATERMARKS_DRAFT),
-            Right::Write,
-        );
-        rights_by_path
-            .extend(earnings::files(&path_of(names::EARNINGS)).into_iter().map(|file| (file, Right::Write)));
-        // To make a write durable, the node has to open and sync the file's directory.
+        let watermarks_directory = watermarks.parent().unwrap_or(&watermarks);
+        rights_by_path.insert(watermarks_directory.join(names::PEER_WATERMARKS_DRAFT), Right::Write);
+        for file in earnings::files(&path_of(names::EARNINGS)) {
+            rights_by_path.insert(file, Right::Write);
+        }
+        // To make a write durable, the node has to open and sync the file's directory. So allow it to read the directory of each writable
+        // file.
         let writable_files = rights_by_path.iter().filter(|(_, right)| **right == Right::Write);
         let parents: Vec<PathBuf> =
             writable_files.filter_map(|(path, _)| path.parent()).map(Path::to_owned).collect();

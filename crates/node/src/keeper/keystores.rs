@@ -52,6 +52,7 @@ impl Keystores {
         let keyring = NodeKeyring::new(shares);
         let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
         let mut file_errors: Vec<SignerFileError> = broken;
+        // The number of keystores that may hold one of this node's key shares.
         let mut count = 0;
         for (path, declared) in found.declared() {
             // A keystore that declares no public key may be ours. Only decrypting it will tell.
@@ -94,8 +95,8 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. Returns the read and decryption errors, or an empty list if every
-    /// validator got its key share. A missing keystore is logged, and is not an error.
+    /// Decrypts all keystores, to test whether the node could start. Returns an empty list if every validator got its key share. Otherwise
+    /// returns the read and decryption errors. A missing keystore is not an error, and is at most logged.
     ///
     /// Uses one thread, because decryption needs much memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {

@@ -75,7 +75,8 @@ impl Link {
         })
     }
 
-    /// Answers the requests that arrive on the socket, until the socket closes or a message is invalid. The sender may be an intruder.
+    /// Answers the requests that arrive on the socket, until the socket closes or a message is invalid. The process at the other end may be
+    /// controlled by an intruder.
     pub(crate) async fn serve(&self, socket: impl AsyncRead + AsyncWrite + Send + 'static) -> io::Error {
         let (reader, writer) = tokio::io::split(socket);
         let mut reader = BufReader::new(reader);

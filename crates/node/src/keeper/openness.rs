@@ -66,15 +66,15 @@ impl UnconfinedReason {
         // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
         let system_obstacle = obstacle().map_err(Error::Confinement)?;
-        // The settings allow confinement. If the system supports it too, the node runs unconfined only during a ceremony or a recovery.
+        // If the system supports confinement, only the temporary reason can keep the node unconfined.
         let Some(why) = system_obstacle else { return Ok(temporary_reason) };
-        // An intruder might make confinement fail on purpose. So once a node has run confined, it must never fall back to running
-        // unconfined.
+        // The system cannot confine the node. An intruder might have caused that on purpose. So once a node has run confined, it must never
+        // fall back to running unconfined.
         let must_be_confined = config.requires_confinement || has_run_confined(&config.data);
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // During a recovery or a ceremony, the node runs unconfined anyway. So do not fail if the system cannot confine the node.
+        // Even a node that must be confined runs unconfined during a ceremony or a recovery. So in that case the obstacle is not an error.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
@@ -91,7 +91,8 @@ impl UnconfinedReason {
         if config.switch_keymanager.is_some() {
             return Some(UnconfinedReason::KeyManager);
         }
-        // The keeper and a confined node both read these two files. A special file may be a pipe, which can be read only once.
+        // With confinement, two processes read these files: the keeper, which holds the key shares, and the confined node. But a special
+        // file may be a pipe, which can be read only once.
         if is_special_file(config.data.lock()) || is_special_file(&config.private_key_file) {
             return Some(UnconfinedReason::Pipe);
         }
@@ -154,8 +155,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Whether the confined node runs as root. A marker file records this for the node's last confined start. If that file is missing, returns
-/// whether this process runs as root.
+/// Whether the confined node runs as root. The answer comes from a marker file, which describes the node's last confined start. If that
+/// file cannot be read, returns whether this process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,

@@ -120,10 +120,10 @@ fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyh
         }
     }
     let take_shares = |validator: &Validator| gathered.remove(&validator.group_key).unwrap_or_default();
-    let shares: Vec<Shares> = lock.validators.iter().map(take_shares).collect();
+    let shares_in_lock_order: Vec<Shares> = lock.validators.iter().map(take_shares).collect();
     lock.validators
         .iter()
-        .zip(shares)
+        .zip(shares_in_lock_order)
         .map(|(validator, shares)| recover_key(lock, validator, shares))
         .collect()
 }

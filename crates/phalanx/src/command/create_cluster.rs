@@ -74,8 +74,8 @@ fn progress_style() -> ProgressStyle {
 /// Returns the custom testnet if the flags describe one, and otherwise the built-in network called `name`.
 pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> {
     let network = testnet.network().or_else(|| Network::from_name(name)).with_context(|| {
-        let known = cluster::network::KNOWN.into_iter().filter(|network| network.can_be_run());
-        let known: Vec<_> = known.map(|network| network.name.to_string()).collect();
+        let runnable = cluster::network::KNOWN.into_iter().filter(|network| network.can_be_run());
+        let known: Vec<_> = runnable.map(|network| network.name.to_string()).collect();
         format!(
             "--network: {name:?} is not one of {}; for another one use --testnet-fork-version",
             known.join(", ")
@@ -115,7 +115,8 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     if keys.is_empty() {
         bail!("there are no keystores (keystore-*.json) in {}", directory.display());
     }
-    terminal::warn(split::examine_directory(directory, &keys, arguments.no_signing_history)?);
+    let warnings = split::examine_directory(directory, &keys, arguments.no_signing_history)?;
+    terminal::warn(warnings);
     let (keys, files) = keys.into_iter().map(|loaded| (loaded.secret, loaded.path)).unzip();
     Ok((Secrets::Existing(keys), files))
 }
@@ -167,8 +168,8 @@ pub(super) fn now() -> anyhow::Result<u64> {
 /// Returns the signing history with which every new node starts. For existing keys, the history comes from `--signing-history`. For new
 /// keys, the history is empty.
 ///
-/// An imported history is assumed to be complete, so nothing is added as a safety margin. The operator must therefore stop the old
-/// validator client before exporting the history.
+/// An imported history must be complete, because no safety margin is added to it. So the operator must stop the old validator client before
+/// exporting the history.
 fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<Interchange> {
     let files = &arguments.signing_history;
     if files.is_empty() {

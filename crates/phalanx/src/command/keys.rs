@@ -74,8 +74,8 @@ fn convert_separately_hint(directory: &Path) -> String {
     )
 }
 
-/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores, so that they stay
-/// unchanged if this call fails.
+/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores. A failure here then
+/// leaves the current keystores unchanged.
 fn convert_former_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,

@@ -26,7 +26,8 @@ pub(super) struct Keystores {
 }
 
 impl Keystores {
-    /// Reads the keystores of the given public key shares, and checks that they decrypt. A missing directory counts as empty.
+    /// Reads this node's keystores for a backup, and checks that they decrypt. `shares` holds the public keys of the node's key shares. A
+    /// missing directory counts as empty.
     pub(super) fn read(
         directory: Option<&Path>,
         shares: &BTreeSet<PublicKeyBytes>,

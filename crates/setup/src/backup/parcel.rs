@@ -104,9 +104,9 @@ impl Recovering<'_> {
     /// Decrypts a parcel of key shares, and checks that the shares belong to `new_lock`.
     ///
     /// # Errors
-    /// The errors of [`Recovering::decrypt`]. Also fails if `new_lock` is invalid, or if the parcel was made for another lock. The
-    /// validators in `new_lock` must match those in the restored lock, but `new_lock` may add more at the end. This node's shares in
-    /// `new_lock` must match the parcel's.
+    /// The errors of [`Recovering::decrypt`]. Also fails if the parcel was made for another lock, or if `new_lock` is invalid. The
+    /// validators in `new_lock` must match those in the restored lock, `self.lock`, although `new_lock` may add more at the end. The parcel
+    /// must hold exactly the key shares that `new_lock` lists for this node.
     pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(parcel)?;
         let generation = parcel.label().generation;
@@ -138,8 +138,8 @@ impl Recovering<'_> {
     /// If the parcel has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
     /// Otherwise, the history has one empty entry per added validator.
     ///
-    /// The result lacks whatever the node signed between the backup and the restore. The node asks its peers for those signatures before it
-    /// signs anything.
+    /// The returned history lacks whatever the node signed between the backup and the restore. So before the node signs again, it asks its
+    /// peers for those signatures.
     pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = parcel.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
@@ -170,6 +170,7 @@ impl Backup {
         keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });
         self.files.insert(names::RECOVERY_KEYS.to_owned(), keys.to_json().into());
         self.files.insert(names::RECOVERY_SECRET.to_owned(), secret);
+        // The added files may need a newer backup format.
         self.manifest.format = format_for(self.files.keys());
     }
 

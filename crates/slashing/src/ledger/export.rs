@@ -26,7 +26,7 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export: a record at the floor, then the records above the floor.
+/// Returns the attestations to export. Normally these are a record at the floor, then the records above the floor.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
@@ -40,8 +40,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
         // the reverse.
         let straddles_floor = source < floor.source || target < floor.target;
         if straddles_floor {
-            // Exporting this record would give the importing client a lower floor than ours. Export only the highest source and target
-            // instead.
+            // Exporting this record would give the importing client a lower floor than ours. So replace the whole list with a single record
+            // that has the highest source and the highest target.
             let highest = history.watermark().vote.unwrap_or(floor);
             return vec![exported_attestation_at(history, highest)];
         }

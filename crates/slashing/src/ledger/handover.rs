@@ -18,7 +18,7 @@ impl<S: Store> Ledger<S> {
         marks.fold(Watermark::default(), Watermark::raised_to).epoch(slots_per_epoch)
     }
 
-    /// Stores the handover durably. The ledger then refuses all blocks and attestations after the handover's last epoch.
+    /// Durably stores a limit: the ledger must refuse all blocks and attestations after the handover's last epoch.
     ///
     /// The inner result is `Ok` if that limit is in force. If the ledger has already permitted a message in a later epoch, `Err` holds that
     /// epoch, and nothing is stored.

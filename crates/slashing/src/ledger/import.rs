@@ -59,7 +59,7 @@ impl<S: Store> Ledger<S> {
         }
         let records = records_by_key(interchange)?;
         let mut imported = Imported::default();
-        let mut changed = vec![];
+        let mut merged_histories = vec![];
         let mut batch = Batch::default();
         for (pubkey, records) in records {
             let key = GroupKey(pubkey);
@@ -67,22 +67,24 @@ impl<S: Store> Ledger<S> {
                 imported.unknown.push(pubkey);
                 continue;
             };
+            // Merge into a copy of the history, so that a failed write leaves the history in memory unchanged.
             let mut merge = Merge { key, history: history.clone(), kept: vec![], conflicts: vec![] };
             merge.import(&records, strategy);
             imported.validators.push(key);
             imported.conflicts.append(&mut merge.conflicts);
             batch.floors.push((key, merge.history.floor()));
             batch.records.extend(merge.kept.iter().map(|record| (key, *record)));
-            changed.push((key, merge.history));
+            merged_histories.push((key, merge.history));
         }
         self.write(&batch)?;
+        // The imported signatures were not made by this process, so they count as `inherited`.
         for (key, record) in &batch.records {
             self.inherited.raise(*key, Watermark::of(record.what));
         }
         for (key, floor) in &batch.floors {
             self.inherited.raise(*key, (*floor).into());
         }
-        self.histories.extend(changed);
+        self.histories.extend(merged_histories);
         Ok(imported)
     }
 }
@@ -149,8 +151,8 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Forbids signing one of our recorded messages again if that message conflicts with an imported record. We may have recorded the
-    /// message but never signed it. Signing it now could then get the validator slashed.
+    /// Forbids each message in our own history that conflicts with an imported record. Normally, a recorded message may be signed again.
+    /// But we may have recorded the message and never signed it. In that case, signing it now could get the validator slashed.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -162,8 +164,7 @@ impl Merge {
             }
         }
         for own in to_forbid {
-            // The message recorded in `own` must not be signed again. So add a copy of the record with no signing root. Even the identical
-            // message conflicts with that copy.
+            // To forbid the message, add a copy of its record without a signing root. Even the identical message conflicts with that copy.
             self.keep(Record { signing_root: None, ..own });
         }
     }
@@ -194,8 +195,8 @@ impl Merge {
         for record in recent {
             let is_new = !earlier_history.holds(record);
             let has_conflict = is_new && earlier_history.conflict(record).is_some();
-            // If an imported record conflicts with the history, store it without its signing root. The ledger then never permits that
-            // message again.
+            // The ledger permits a repeat of a message only if the stored signing root matches. A message that conflicts with the history
+            // must never be repeated, so store its record without the root.
             let signing_root = if has_conflict { None } else { record.signing_root };
             self.keep(Record { signing_root, ..*record });
         }

@@ -36,9 +36,12 @@ pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, bat
         !batch.validators.iter().any(|key| histories.contains_key(key)),
         "a validator was about to start anew"
     );
-    assert!(batch.records.iter().all(|(key, _)| histories.contains_key(key)), "a record has no validator");
+    assert!(
+        batch.records.iter().all(|(key, _)| histories.contains_key(key)),
+        "a record is for an unknown validator"
+    );
     for (key, floor) in &batch.floors {
-        let old = histories.get(key).expect("a floor has a validator").floor();
+        let old = histories.get(key).expect("every floor is for a known validator").floor();
         let new = Watermark::from(*floor);
         assert_eq!(new.raised_to(old.into()), new, "a floor was about to fall");
     }

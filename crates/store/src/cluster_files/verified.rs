@@ -34,7 +34,7 @@ impl VerifiedMarker {
         seal.update(b"phalanx verified lock");
         seal.update(&Sha256::digest(json));
         seal.update(&[u8::from(with_wallets)]);
-        // Also hash the set of checks and the version. A release with different checks will then verify the lock again.
+        // Also hash the version of the checks and the version of Phalanx. If either changes, the lock is verified again.
         seal.update(&cluster::CHECKS.to_le_bytes());
         seal.update(env!("CARGO_PKG_VERSION").as_bytes());
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }

@@ -37,8 +37,8 @@ pub(super) enum Leftover {
 /// Checks that the directory does not exist, or is empty, and that files can be written there. Leaves no trace.
 ///
 /// # Errors
-/// The directory has files ([`Error::NotEmpty`]), or a killed run has left its draft ([`Error::Leftover`]). The call also fails if the path
-/// is no directory, or is read-only.
+/// The directory contains files ([`Error::NotEmpty`]), or a killed process has left unfinished files ([`Error::Leftover`]). The call also
+/// fails if the path is not a directory, or is read-only.
 pub fn require_free(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Refuse).map(|_| ())
 }
@@ -52,7 +52,8 @@ pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
     choose_draft_place(directory, Leftover::Replace).map(|_| ())
 }
 
-/// Creates a directory atomically. `fill` writes the content into a draft, and returns false to abort.
+/// Creates a directory atomically. `fill` writes the content into a temporary directory, the *draft*, or returns false to abort. The
+/// content is then moved into place. `leftover` says what to do if a killed run has left its draft behind.
 pub(super) fn publish(
     directory: &Path,
     leftover: Leftover,
@@ -86,8 +87,8 @@ pub(super) fn publish(
     }
 }
 
-/// Chooses where to put the *draft*, a temporary directory that receives the content first. Fails if `directory` cannot be written.
-/// `directory` must also be missing, empty or left over from a killed run.
+/// Chooses where to put the *draft*, a temporary directory that receives the content first. The final destination, `directory`, must be
+/// missing, empty or left over from a killed run. Fails otherwise, or if `directory` cannot be written.
 fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error> {
     let file_names: BTreeSet<OsString> = match fs::read_dir(directory) {
         Ok(entries) => entry_names(entries).map_err(|cause| write_error(directory, cause))?,
@@ -127,15 +128,16 @@ fn require_creatable(directory: &Path) -> Result<(), Error> {
         return Err(no_place());
     }
     let (parent, _) = split(directory).ok_or_else(no_place)?;
-    let nearest = parent.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(Path::new("."));
-    require_writable(nearest).map_err(|cause| write_error(directory, cause))
+    let nearest_existing_ancestor =
+        parent.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(Path::new("."));
+    require_writable(nearest_existing_ancestor).map_err(|cause| write_error(directory, cause))
 }
 
 /// Checks that the directory is writable, by creating a directory in it.
 fn require_writable(directory: &Path) -> io::Result<()> {
     let trial = directory.join(format!(".phalanx.trial-{}", std::process::id()));
-    // A killed process may have left a trial directory with the same name, so remove it. The name contains the process ID, but in a
-    // container that ID can be the same on every run.
+    // In a container, the process ID can be the same on every run. So a killed process may have left a trial directory with this very name.
+    // Remove that directory first.
     let _ = fs::remove_dir(&trial);
     fs::create_dir(&trial)?;
     fs::remove_dir(&trial)
@@ -165,10 +167,10 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     let mut moved = Vec::new();
     for name in file_names {
         let place = directory.join(&name);
-        // A killed attempt may have left a file of this name in the directory.
+        // An earlier run that was killed may have left a file of this name in the directory.
         remove(&place);
-        // Sync before each rename, so that all earlier renames are durable. The cluster lock moves last. If it is in place after a crash,
-        // so are all other files.
+        // Sync before each rename, so that all earlier renames are durable. Then, if the cluster lock is in place after a crash, so are all
+        // other files.
         let result = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
         moved.push(place);
         if let Err(error) = result {
@@ -240,8 +242,8 @@ impl Draft {
 
 /// Empties a draft directory that a killed process has left behind.
 ///
-/// The draft directory itself stays. The killed process may have moved some files from the draft into the target already. As long as the
-/// draft exists, a later run knows that the target is incomplete.
+/// The killed process may already have moved some files from the draft into the target directory. The draft directory itself therefore
+/// stays, to tell a later run that the target is incomplete.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

@@ -47,11 +47,11 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the current and former fee recipients for the new node after a cluster change. They come from the old node's file at `path`, and
-/// from the registrations in `in_effect`.
+/// Returns the fee recipients that the old node hands over to the new node after a cluster change. The current recipients come from the
+/// registrations in `in_effect`. The former recipients come from the old node's file at `path`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the former recipient. Without this data, the new node would mistake
-/// the address in the cluster lock for the former recipient. The node would then accept that address for two epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the former recipient. The cluster lock may name an address that was
+/// replaced long ago. Without the handover, the new node would treat that address as just replaced, and accept it for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

@@ -96,7 +96,7 @@ impl PreferenceStore {
     /// registered limit. But if that limit is only a default, blocks use the network's `scheduled` limit.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // If the limit equals our default or the lock's default, assume that the operators did not choose it.
+        // If the registered limit equals Phalanx's default or the lock's default, assume that the operators did not choose it.
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
@@ -114,6 +114,7 @@ impl PreferenceStore {
         let mut known_preferences = self.0.preferred.lock();
         // The previous slot's block may still be in progress, so the preferences for that slot are kept.
         known_preferences.forget_before(Slot(now.0.saturating_sub(1)));
+        // This `publish` sends nothing. It records the preferences, or returns the earlier ones for the same proposal.
         let to_publish = complete
             .into_iter()
             .map(|(key, preferences)| known_preferences.publish(key, preferences))

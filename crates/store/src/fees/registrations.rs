@@ -150,6 +150,7 @@ impl Membership {
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
     /// registration cancels `shutdown`, which shuts the node down.
     pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
+        // `marker_to_write` is `Some` only if the registrations still have to be verified.
         if let Some(marker_to_write) = self.marker_to_write.clone() {
             return Registrations::verify(
                 Arc::clone(&self.lock),

@@ -26,8 +26,8 @@ pub struct LedgerContents {
     pub is_node_running: bool,
 }
 
-/// Reads a ledger of any cluster. If the ledger's node is running, asks that node for the contents. Otherwise reads the file, which blocks
-/// the thread. So only the command line may call this function.
+/// Reads a ledger of any cluster. If the ledger's node is running, asks that node for the contents. Otherwise reads the file. Reading the
+/// file blocks the thread, so only the command line may call this function.
 ///
 /// # Errors
 /// The file is missing or damaged. Also fails if another process has the file open but does not serve the contents.

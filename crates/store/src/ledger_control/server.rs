@@ -128,8 +128,8 @@ fn refuse_other_cluster(lock_hash: Root) -> Reply {
     ))
 }
 
-/// Executes and logs a ledger command. While this node runs a ceremony, commands from other processes are refused. Those processes may then
-/// only ask whether the key shares have a last epoch.
+/// Executes and logs a ledger command. While this node runs a ceremony, other processes may only ask whether the key shares have a last
+/// epoch. All their other commands are refused.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -149,8 +149,8 @@ async fn execute_command(
 /// Refuses `command` while the node runs a ceremony of its own. Call this only for commands from another process, which are never part of
 /// that ceremony.
 ///
-/// A ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record which ceremony wrote it. So a second ceremony
-/// could remove that expiry, or mistake it for its own.
+/// The node's ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record who wrote an expiry. So a ceremony in
+/// another process could remove that expiry, or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     // `Command::Unchanged` only asks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {

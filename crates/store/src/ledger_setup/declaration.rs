@@ -88,14 +88,14 @@ pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathB
     let json = history.to_json();
     let replace = |place: &Path| {
         if exists(place)? {
-            // The import must rename this file to mark it as used. Fail now if it cannot be renamed.
+            // A later import of the history renames this file to mark it as used. Fail now if the file cannot be renamed.
             require_markable(place).map_err(|cause| Error::Write { path: place.to_owned(), cause })?;
         }
         directory::replace_file(place, json.as_bytes(), 0o644)
     };
     let mut candidates = places(data);
-    // The last candidate is tried separately, because its failure gets a different error message. The list always contains the path next to
-    // the lock, so it is never empty.
+    // Try the candidates in order, and skip the read-only ones. If the last one is read-only too, advise another path for the ledger. The
+    // list is never empty: it always contains the path next to the lock.
     let last_resort = candidates.pop().expect("the path next to the lock");
     for place in candidates {
         match replace(&place) {
@@ -126,8 +126,8 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     }
 }
 
-/// Checks that the file can be renamed to mark it as imported. The directory must be writable, and the file must not be a mount point.
-/// Without this check, the rename would fail only after the ledger was created.
+/// Checks that the file can be renamed to mark it as imported. The directory must be writable, and the file must not be a mount point. The
+/// rename happens after the ledger is created, so this check finds the problem in advance.
 pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     let trial = with_suffix(path, ".trial");
     // A failed removal is ignored, because it only leaves an unused file behind.

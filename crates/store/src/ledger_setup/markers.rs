@@ -33,9 +33,9 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     }
     let is_first_start = !exists(data.ledger())?;
     let Some((_, history)) = declared(data)? else { return Ok(false) };
-    // Another client has used the keys if they were split or came with a signing history. That client might still be running. But if the
-    // history reaches the current epoch, it probably comes from this cluster itself. In that case, suspect another client only if the keys
-    // were split.
+    // Two signs show that another client has used the keys, and might still be running. One is that the keys were split from existing
+    // keystores. The other is a signing history that ends before the current epoch. A history that reaches the current epoch does not
+    // count, because it probably comes from this cluster itself.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
     let needs_check = is_first_start && may_sign_elsewhere;
     if needs_check {
@@ -59,8 +59,8 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///
-/// Does nothing if a node has already run here. Also does nothing after a resharing, because the old shares keep signing until the handover
-/// and would look like a doppelganger.
+/// Does nothing if a node has already run here. Also does nothing after a ceremony for new key shares. The old shares keep signing through
+/// a *handover* epoch, so the check would mistake them for a doppelganger.
 ///
 /// # Errors
 /// The directory or a declaration cannot be read, or the marker cannot be written.
@@ -83,8 +83,8 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the old key shares might still sign. Looks at the signing histories that are not imported yet. Returns true if any of them has
-/// an attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
+/// Whether the key shares from before a resharing might still sign. That is the case if a signing history awaits import and has an
+/// attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };

@@ -49,8 +49,9 @@ impl FormerShares {
         let archives: BTreeSet<PathBuf> =
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
-            // Even the current cluster lock can have an archive. That happens if a switch was interrupted, or if the operator has gone back
-            // to this lock by hand. The node still needs the shares in that archive, unless the operator has left the cluster.
+            // Even the `present` lock can have an archive. That happens if a switch to the next lock was interrupted, or if the operator
+            // has gone back to the `present` lock by hand. The node still needs the shares in that archive, unless the operator has left
+            // the cluster.
             let is_still_needed = *archive == archive_of_present_lock && !has_left_cluster;
             if is_still_needed {
                 continue;
@@ -87,8 +88,8 @@ pub(super) fn archive_keystores(
     last_epoch: Option<Epoch>,
 ) -> Result<(), Error> {
     let mut keystores = keystores_of(from, shares)?;
-    // Keystores in subdirectories are left alone. They follow the directory layout of a validator client. There, file names are not unique,
-    // and the passwords are stored elsewhere.
+    // Leave keystores in subdirectories alone, because they follow a validator client's layout. In that layout, file names are not unique,
+    // and a password file is not beside its keystore.
     keystores.retain(|keystore| keystore.parent() == Some(from));
     let to = archive.join(names::KEYSTORES);
     if keystores.is_empty() || from.canonicalize().ok() == to.canonicalize().ok() {
@@ -98,7 +99,8 @@ pub(super) fn archive_keystores(
         replace_file(&archive.join(names::LAST_EPOCH), format!("{last_epoch}\n").as_bytes(), 0o644)?;
     }
     make_directory(&to)?;
-    // A retry looks only for keystores, and would miss a leftover password file. So move each password file before its keystore.
+    // Move each password file before its keystore. A retry after a crash looks only for keystores, so it would miss a password file whose
+    // keystore is already gone.
     let files: Vec<PathBuf> =
         keystores.into_iter().flat_map(|keystore| [keystore.with_extension("txt"), keystore]).collect();
     for file in &files {

@@ -44,13 +44,13 @@ impl LockRotation {
     /// # Errors
     /// A file cannot be read or written. The switch is then unfinished, and calling this function again resumes it.
     pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
-        // Take a file lock on the directory, so that no second process can switch at the same time.
+        // Get exclusive access to the directory, so that no second process can switch at the same time.
         let directory_guard = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
-        // An error is ignored, because some file systems do not support file locks.
+        // Some file systems do not support `flock`, so an error is ignored.
         let _ = directory_guard.lock();
         let Some(NextLock { lock: next, last_epoch }) = self.next_lock()? else { return Ok(()) };
-        // `former` is the cluster lock that this switch replaces. It is read from a copy, because an interrupted switch may already have
-        // overwritten the original.
+        // `former` is the cluster lock that this switch replaces. An interrupted switch may already have overwritten its file, so read a
+        // copy of that file.
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let replacement_proofs = ends::read(&paths.data, &former, key)?;
         let plan = Plan {
@@ -99,7 +99,8 @@ impl Switching<'_> {
             }
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
-                move_keystores(&waiting, &self.paths.keystores, &(&self.new_shares - &self.old_shares))?;
+                let added_shares = &self.new_shares - &self.old_shares;
+                move_keystores(&waiting, &self.paths.keystores, &added_shares)?;
                 archive_passwords_without_keystore(&waiting, &self.archive)
             }
             Operation::ArchiveKeystores => {
@@ -142,8 +143,8 @@ impl Switching<'_> {
 
     /// Deletes the pending exits that must not survive the switch.
     ///
-    /// The node has copied each pending exit, and signed the copy with the new key shares. A copy is deleted if the original was cancelled
-    /// in the meantime. If `keep_exits` is false (the new lock lowers the threshold), all copies are deleted.
+    /// Before the switch, the node copied each pending exit and signed the copy with the new key shares. A copy is deleted if its original
+    /// has been cancelled since then. If the new lock lowers the threshold, `keep_exits` is false and all copies are deleted.
     fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
@@ -194,8 +195,8 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Renumbers the peers' watermarks for the next lock. Moves that lock's files (`Brought`) into the data directory. Deletes obsolete
-    /// files (`Removed`).
+    /// Renumbers the peers' watermarks for the next lock. Then moves the files that come with the next lock into the data directory, and
+    /// deletes obsolete files.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.former, &self.next);
@@ -229,8 +230,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
     for keystore in to_move {
         let target = free.next().expect("a directory has fewer files than there are numbers");
-        // Move the password file first. If the node crashes between the two moves, `keystore-N.json` does not exist yet. The retry then
-        // picks the same N.
+        // Move the password file first. After a crash between the two moves, the name `keystore-N.json` is still free. The retry then picks
+        // the same N, so the keystore ends up beside its password file.
         move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
         move_or_copy(&keystore, &target)?;
     }
@@ -245,8 +246,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     crate::directory::sync_directory(to)
 }
 
-/// Archives each password file in `from` that has no keystore. The switch is about to delete `from`. If the operator moved a keystore by
-/// hand, the file left behind is the only copy of its password.
+/// Moves each password file that has no keystore beside it from `from` into `archive`. The operator may have moved a keystore by hand and
+/// left its password file behind. That file is the only copy of the password, and the switch is about to delete `from`.
 fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
         let path = entry.path();

@@ -26,12 +26,14 @@ impl Trust {
         };
         let first_slot = window.slot_at(signing_from);
 
-        // `lost_bound` is the highest slot and target that the ledger may have lost. Until it is known, assume the worst.
+        // `lost_bound` is the highest slot and target epoch of any signature that the ledger may have lost. Until that bound is known,
+        // assume that the previous process signed until its end.
         let highest_lost = self.lost_bound.unwrap_or_else(|| highest_signable_by(previous_end, window));
 
         // Wait two epochs from the end of the previous process, then round up to an epoch boundary. All attestations resume at that
         // boundary.
-        let all_from = first_epoch_starting_at_or_after(after(previous_end, 2 * epoch_ns), window);
+        let two_epochs_later = after(previous_end, 2 * epoch_ns);
+        let all_from = first_epoch_starting_at_or_after(two_epochs_later, window);
         Some(StartCheck {
             answered: self.count_useful_replies(window),
             needed: self.size.faults + 1,

@@ -1,7 +1,7 @@
 //! Whether the own ledger may be trusted, and what may be signed until then: the rules, one by one.
 
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Spec, Version};
-use slashing::Signable;
+use slashing::{AttestationEpochs, Signable};
 
 use super::*;
 

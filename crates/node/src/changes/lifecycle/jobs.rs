@@ -120,8 +120,8 @@ async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), 
     }
 }
 
-/// Runs a very slow job on its own thread. At shutdown, the runtime waits for its blocking pool. So running the job in that pool would
-/// delay the node's shutdown.
+/// Runs a very slow job on a new thread. In Tokio's blocking pool, the job would delay the node's shutdown, because Tokio waits for that
+/// pool to finish.
 async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     let (sender, result) = oneshot::channel();
     std::thread::Builder::new()

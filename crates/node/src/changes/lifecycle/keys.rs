@@ -16,7 +16,7 @@ use crate::keeper::request::Request;
 /// Makes the ledger refuse all blocks and attestations after the epoch `last`. The key shares can still sign exits, so the node keeps
 /// running.
 ///
-/// Logs a warning if `last` comes from the peers' proof and the ledger had no last epoch before.
+/// Logs a warning if the peers have proven that the shares end with `last`, unless the ledger already had a last epoch.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
@@ -56,6 +56,7 @@ pub(super) async fn carry_exits(
 ) -> Result<(), crate::Error> {
     let share_index =
         context.lock.share_index(&context.key.public_key()).expect("a running node is in its lock");
+    // `consent` lists the exits that the new key shares may sign.
     let consent = block_in_place(|| {
         let mut pending = ExitStore::partial(&context.config.data).by_validator();
         pending.retain(|(key, exit)| wanted.contains(&(*key, exit.message)));

@@ -59,8 +59,8 @@ impl Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;
         let lock_rotation = protocol.context.lock_rotation();
-        // A *parcel* is an encrypted backup of key shares. List the parcels before reading the next lock. In the opposite order, a new lock
-        // and its parcel could appear between the two reads. The parcel would then match no known lock, and look outdated.
+        // A *parcel* is an encrypted backup of key shares. List the parcels first, and read the next lock afterwards. In the opposite
+        // order, the snapshot could miss a new lock but contain its parcel. That parcel would match no known lock, and look outdated.
         let parcels = protocol.parcels.labels();
         let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
         let next = protocol.locks.next().map(|(_, next)| next);
@@ -116,7 +116,8 @@ fn needs_restart(protocol: &RecoveryProtocol) -> bool {
     match &protocol.context.unconfined_reason {
         // The node is in the sandbox. Restart if a ceremony or a recovery needs the key shares.
         None => needs_key_shares(),
-        // The node is outside the sandbox. Restart if it left only for a ceremony or a recovery, and no longer needs the key shares.
+        // The node is outside the sandbox. Restart if the node left the sandbox only for a ceremony or a recovery, and no longer needs the
+        // key shares.
         Some(reason) => reason.is_temporary() && !needs_key_shares(),
     }
 }

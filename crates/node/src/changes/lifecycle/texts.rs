@@ -97,7 +97,9 @@ impl Texts {
     /// The node retries. The failure neither halts nor resumes signing.
     fn show_brake_failure(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
-        let failure = failed_write.map(|(_, why)| why).or(snapshot.brake_failure.as_deref());
+        let write_error = failed_write.map(|(_, why)| why);
+        let read_error = snapshot.brake_failure.as_deref();
+        let failure = write_error.or(read_error);
         if let Some(error) = failure
             && self.note_and_check_if_new("brake")
         {
@@ -163,8 +165,8 @@ impl Texts {
             next_lock_failure,
             operator_name: &|peer| OperatorName::at(peer.0).to_string(),
         };
-        // During a switch, peers briefly announce key shares that differ from ours, and this node stops signing. Show a notice only once we
-        // know that our shares were replaced.
+        // During a switch to a new lock, peers briefly announce key shares that differ from ours. This node then stops signing, but that is
+        // no reason for a notice. So report a stop only once we know that our shares were replaced.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
         self.log_shares(notice.as_ref());
@@ -276,6 +278,7 @@ impl Texts {
         let protocol = &self.recovery;
         let disk = &snapshot.disk;
         let latest = disk.next.as_ref().map_or(&protocol.locks.present, |next| &next.lock);
+        // A `Seal` action creates the parcel for one cluster lock.
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
         let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
         let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
@@ -389,10 +392,8 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     };
     match retention {
         Retention::WaitFor(lacking) => {
-            format!(
-                "{KEPT}. It waits for {}.",
-                lacking.iter().map(lack_text).collect::<Vec<_>>().join("; and for ")
-            )
+            let awaited_steps: Vec<String> = lacking.iter().map(lack_text).collect();
+            format!("{KEPT}. It waits for {}.", awaited_steps.join("; and for "))
         }
         Retention::WaitUntil(epoch) => {
             format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it waits only for epoch {epoch}.")

@@ -96,8 +96,8 @@ impl CatchUp {
 
     /// Fetches and adopts the newest parcel that a peer offers.
     ///
-    /// The cluster may have changed again since that parcel was made. In that case, the node first switches to that parcel's lock, and then
-    /// fetches another parcel.
+    /// Even the newest parcel may be outdated, because the cluster may have changed again. The node still switches to that parcel's lock,
+    /// and fetches another parcel afterwards.
     pub(super) async fn adopt_offered_parcel(&self, asked: Asked<'_>, offered: &[Label]) {
         if !self.wants_parcel() {
             return;
@@ -186,7 +186,8 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Creates the directory of keystores if it is missing, and checks that the switch can replace the keystores in it.
+    /// Creates the directory of keystores if it is missing. Checks that its keystores can be replaced when the node switches to the next
+    /// lock.
     ///
     /// Returns the passphrase for the new keystores. That is the configured passphrase, or `None` if all present keystores use password
     /// files.

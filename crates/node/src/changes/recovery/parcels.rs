@@ -79,7 +79,7 @@ impl Parcels {
         News { parcels: self.store.lock().labels(node), locks, ..News::default() }
     }
 
-    /// Stores a parcel that a peer has sent. Returns `None` if the parcel is refused, or cannot be written.
+    /// Stores a peer's *parcel*, an encrypted copy of its key shares. Returns `None` if the parcel is refused, or cannot be written.
     pub(super) fn store_peer_parcel(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
         let label = parcel.label();
         let mut written_at = self.written.lock();
@@ -89,7 +89,7 @@ impl Parcels {
         }
         // The parcel must belong to this node's present or next lock.
         let lock = self.locks.summaries().into_iter().find(|summary| label.is_of(summary))?;
-        // A peer must not keep the disk busy.
+        // Limit the rate of writes, so that a peer cannot keep the disk busy.
         let was_written_recently =
             written_at.get(&(*from, lock.hash)).is_some_and(|time| time.elapsed() < WRITE_PAUSE);
         if was_written_recently {
@@ -133,10 +133,11 @@ impl Parcels {
         Some(part)
     }
 
-    /// Finds out whether the peer stores one of our *parcels*. A parcel is an encrypted backup of key shares. Downloads the parcel to check
+    /// Finds out whether the peer stores one of our *parcels*. A parcel is an encrypted copy of key shares. Downloads the parcel to check
     /// its signature. Does nothing if we already know of a parcel.
     ///
-    /// Anyone who gets hold of a discarded backup can still decrypt old parcels. So a restored node must find and replace its old parcels.
+    /// An old parcel can be decrypted with the recovery key in a discarded backup, so the node must replace that parcel. A restored node
+    /// has lost its own copy of the parcel, and can learn of it only from a peer.
     pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
         let knows_of_own_parcel =
             self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -145,6 +146,7 @@ impl Parcels {
         }
         let Some(label) = news.parcels.first() else { return };
         let Some(json) = asked.ask(&Request::Parcel(label.generation.lock)).await else { return };
+        // `parse` also verifies the parcel's signature.
         let Some(parcel) = Parcel::parse(&json) else { return };
         if parcel.label().node == self.me {
             self.peer_has_our_parcel.store(true, Ordering::Relaxed);
@@ -188,8 +190,9 @@ impl Parcels {
 
     /// Encrypts this node's key shares as a parcel, and stores the parcel. This can be slow.
     ///
-    /// `hash` is the hash of the present or the next cluster lock, and selects that lock's shares. The parcel is encrypted to `recipients`,
-    /// so that a node restored from an older backup can open it.
+    /// `hash` names the cluster lock whose shares are encrypted: the present lock or the next one. The parcel is encrypted to `recipients`.
+    /// These are the recovery keys of this node's backups, normally only of the backups that lack these shares. A node restored from one of
+    /// those backups can open the parcel.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -238,8 +241,8 @@ impl Parcels {
         Ok(Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?)
     }
 
-    /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted ("sealed")
-    /// copy of the key shares. `labels` lists the parcels on this node's disk.
+    /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted copy of
+    /// the key shares. `labels` lists the parcels on this node's disk.
     ///
     /// An older backup lacks the latest key shares. After a restore from such a backup, the node has to fetch its parcel from a peer.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {

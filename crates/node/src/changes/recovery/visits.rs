@@ -31,9 +31,11 @@ const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 const PROOF_EXCHANGE_HOST_FAILED: &str = "cannot exchange the ends of locks with absent nodes";
 
 impl RecoveryProtocol {
-    /// Keeps trying to reach the disconnected peers over short extra connections, to exchange proofs and parcels with them.
+    /// Keeps visiting the disconnected peers. A *visit* is a short extra connection. Over it, the nodes exchange proofs that a cluster lock
+    /// was replaced, and encrypted backups of key shares.
     ///
-    /// The pause between two attempts doubles. It is reset when all peers are connected, or when a peer announces other key shares.
+    /// The pause doubles after each round of visits, up to a limit. The pause is reset when all peers are connected, or when a peer
+    /// announces other key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
@@ -94,12 +96,12 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that answered and lacked
-    /// none of our proofs. Only the other nodes need another visit.
+    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that need no further
+    /// visit: those that answered and already had all our proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
-        // Removed nodes have no position in the cluster, but the temporary host needs an index for each node. That host knows no other
-        // peers, so the removed nodes can use any index except ours.
+        // Removed nodes have no position in the cluster, but the temporary network host for this visit needs an index for each node. That
+        // host knows no other peers, so the removed nodes can use any index except ours.
         let free_indices = (0..=u8::MAX).map(PeerIndex).filter(|index| *index != self.context.me);
         let mut to_visit = Vec::new();
         for (index, public_key) in free_indices.zip(nodes) {

@@ -217,6 +217,7 @@ impl CheckedChange {
     ) -> anyhow::Result<CheckedChange> {
         let me = pending_changes.board().me();
         let needed_approvals = content.check(&pending_changes.lock, unix_now())?;
+        // A ceremony needs the approval of exactly those operators who contribute key shares to it.
         let is_participant = needed_approvals.operators.contains(&me);
         if is_participant {
             require_ready_for_ceremony(pending_changes, approver)
@@ -312,11 +313,11 @@ impl CheckedChange {
         let mut warnings = self.warnings.clone();
         // Adding validators also makes a new definition, but leaves the operators as they are.
         let may_change_operators = !matches!(content, Content::Validators(_));
-        if let Some(after) = content.new_definition(lock)?
+        if let Some(new_definition) = content.new_definition(lock)?
             && may_change_operators
         {
-            lines.extend(screen::operators(lock, content, &after));
-            warnings.extend(screen::lost_margin(&lock.definition, &after));
+            lines.extend(screen::operators(lock, content, &new_definition));
+            warnings.extend(screen::lost_margin(&lock.definition, &new_definition));
         }
         warnings.extend(screen::conflicts(pending_changes.board(), entry));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
@@ -382,8 +383,8 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs the confirmed change and stores `new_suggestion`, if there is one. Also stores this operator's approval, if the change needs
-    /// it.
+    /// Signs the change that the operator has confirmed. If there is a `new_suggestion`, stores it. If the change needs this operator's
+    /// approval, also stores that approval.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
@@ -459,8 +460,8 @@ impl CheckedChange {
             // Any other change needs no signatures of key shares.
             (None, _) => Vec::new(),
         };
-        // If the suggestion asks for exit files, encrypt the signatures with the key of its author. Then not even our own node can read
-        // them.
+        // If the suggestion asks for exit files, encrypt the signatures with the key of the suggestion's author. Then not even our own node
+        // can read the signatures.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
             .context("the suggestion's key for the signatures is not valid: decline it")
@@ -491,8 +492,9 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
 
 /// Asks the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
 ///
-/// A suggestion that adds an operator has a verification number. If the operators and the newcomer see different numbers, somebody else has
-/// used the invitation. So `--number` must match `expected_number`, and `--yes` requires `--number`.
+/// A suggestion that adds an operator has a verification number, `expected_number`. The operators compare it with the number that the
+/// newcomer sees. If the numbers differ, somebody else has used the newcomer's invitation. So `--number` must match `expected_number`, and
+/// `--yes` requires `--number`.
 fn ask_for_confirmation(
     word: &str,
     expected_number: Option<&str>,

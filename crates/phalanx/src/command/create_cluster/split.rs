@@ -50,7 +50,8 @@ fn incomplete_search_warning(directory: &Path) -> String {
 
 /// Checks the directory that holds the keystores to be split. Fails if the keystores are already key shares of a cluster.
 ///
-/// Returns warnings about keystores that are left out. With `is_never_signed`, also warns about files that look like slashing protection.
+/// Returns warnings about keystores that are left out. `is_never_signed` is the user's claim that these keys have never signed. Files that
+/// look like slashing protection data contradict that claim, and also cause a warning.
 pub(super) fn examine_directory(
     directory: &Path,
     loaded: &[LoadedKeystore],
@@ -97,6 +98,7 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
     let current_epoch = EpochClock::of_network(&cluster.network).map(|clock| clock.current_epoch().0);
     let mut last_targets = BTreeMap::new();
     for validator in &history.data {
+        // The history may list a key more than once, so keep the highest target epoch of all its entries.
         let last: &mut Option<u64> = last_targets.entry(validator.pubkey).or_default();
         let highest_target =
             validator.signed_attestations.iter().map(|attestation| attestation.target_epoch.0).max();
@@ -155,8 +157,8 @@ fn is_keystore(path: &Path) -> bool {
     Keystore::from_json(&json).is_ok() || has_crypto_field(&json)
 }
 
-/// Whether the file could hold a key that is not in `keys`. This is always true if the keystore is damaged or does not state its public
-/// key.
+/// Whether the file could hold a key that is not in `keys`. A keystore that does not state its public key could hold any key. So could a
+/// damaged keystore, which is recognized by its `crypto` field.
 fn may_hold_other_key(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> bool {
     let json = read_or_empty(path);
     match Keystore::from_json(&json) {

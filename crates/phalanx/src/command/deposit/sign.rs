@@ -117,10 +117,10 @@ fn withdrawal_addresses(
             bail!("--withdrawal-addresses: no one controls the zero address, so the stake would be lost");
         }
         if address_in_lock(validator).ok() != Some(*address) {
+            let (_, key) = validator;
             eprintln!(
-                "WARNING: the stake of {} would go to {address}, which is not what the cluster lock says. The \
-                 address takes effect if this is the validator's first deposit",
-                validator.1
+                "WARNING: the stake of {key} would go to {address}, which is not what the cluster lock says. The \
+                 address takes effect if this is the validator's first deposit"
             );
         }
     }

@@ -61,9 +61,10 @@ pub(super) fn unknown_withdrawal_warning(
     pending_changes: &PendingChanges<'_>,
     group: &NewValidators,
 ) -> Option<String> {
-    let address = |position| pending_changes.lock.definition.addresses_of(position)?.withdrawal.address();
-    let is_known = (0..pending_changes.lock.validators.len())
-        .any(|position| address(position) == Some(group.withdrawal));
+    let lock = &pending_changes.lock;
+    let withdrawal_address_at = |position| lock.definition.addresses_of(position)?.withdrawal.address();
+    let is_known =
+        (0..lock.validators.len()).any(|position| withdrawal_address_at(position) == Some(group.withdrawal));
     if is_known {
         return None;
     }
