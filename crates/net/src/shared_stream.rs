@@ -127,6 +127,9 @@ impl SharedStream {
         let Some(open) = &mut self.open else { return std::future::pending().await };
         // The peer never writes to a shared stream, so a read returns only when the stream has ended.
         let _ = open.stream.read(&mut [0]).await;
+        // If the peer is stopping, its session ends within this pause, and the messages stay here for its next session. Sent at once, they
+        // would reach only the process that stops.
+        tokio::time::sleep(REOPEN_PAUSE).await;
         self.give_up()
     }
 
