@@ -23,8 +23,11 @@ use crate::shared_stream::{Accepted, Outcome, SharedStream};
 use crate::streams::{Control, OpenError, is_refusal};
 use crate::ticket_lock::{LockTicket, TicketLock};
 
-/// How often a message is sent. Peers ignore duplicates.
+/// How often a message is sent, unless the peer is still starting. Peers ignore duplicates.
 const ATTEMPTS: usize = 3;
+
+/// The pause before a message is sent again to a peer that is still starting.
+const STARTING_PEER_PAUSE: Duration = Duration::from_millis(500);
 
 /// Why a message was not sent.
 #[derive(Debug, thiserror::Error)]
@@ -193,7 +196,7 @@ impl PeerSender {
         mut ticket: Option<LockTicket>,
     ) {
         let has_ended = || self.session(&self.connected.borrow()) != Some(session);
-        for attempt in 1..=ATTEMPTS {
+        for attempt in 1.. {
             let Some(frame) = message.outgoing.frame(dialect).await else { return };
             if let Some(ticket) = &mut ticket
                 && timeout_at(message.expires, ticket.acquire()).await.is_err()
@@ -212,18 +215,42 @@ impl PeerSender {
             if has_ended() {
                 return self.send_again([message]);
             }
-            if attempt == ATTEMPTS || Instant::now() >= message.expires || !error.is_worth_a_retry(dialect) {
+            let Some(pause) = self.retry_pause(&error, dialect, attempt, message.expires) else {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
-            }
+            };
             if matches!(error, SendError::Open(OpenError::Unsupported))
                 && message.outgoing.exists_in(Dialect::Charon)
             {
                 dialect = Dialect::Charon;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(pause).await;
             // An unwritten message keeps its ticket. One that was written without success needs a new one.
             ticket = ticket.or_else(|| self.ticket(&message, dialect));
         }
+    }
+
+    /// The pause before the next attempt to send a message. `None` if the message is given up.
+    fn retry_pause(
+        &self,
+        error: &SendError,
+        dialect: Dialect,
+        attempt: usize,
+        expires: Instant,
+    ) -> Option<Duration> {
+        if Instant::now() >= expires {
+            return None;
+        }
+        // While Charon starts, it accepts connections but refuses its own protocols. It then lacks the messages that a peer sends on
+        // connecting, and nothing would send them again.
+        let is_refused = matches!(error, SendError::Open(OpenError::Unsupported));
+        let is_charons_protocol = dialect == Dialect::Charon && self.class != Class::Registrations;
+        if is_refused && is_charons_protocol {
+            return Some(STARTING_PEER_PAUSE);
+        }
+        if attempt < ATTEMPTS && error.is_worth_a_retry(dialect) {
+            return Some(RETRY_PAUSE);
+        }
+        None
     }
 
     fn session(&self, connected: &ConnectedPeers) -> Option<u64> {

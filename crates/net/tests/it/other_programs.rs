@@ -1,4 +1,4 @@
-//! What only Phalanx nodes exchange.
+//! Peers that run another program, and what only Phalanx nodes exchange.
 
 use duty::{Duty, DutyKind, PartialSet, Signed};
 use eth::{Root, Slot};
@@ -68,6 +68,23 @@ async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_it
         peer.send(Class::Partials.id(), &frame(&node.host.codec().encode_partials(&set))).await;
     }
     assert_eq!(next_partials(&mut node).await, DutyKind::Attester);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_refuses_its_protocols_while_it_starts_gets_the_signatures_afterwards() {
+    let node = start(config(0, 2)).await;
+    let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
+    let _declined_offer = peer.speak("partials", None).await;
+    node.host.send_partials(To::All, &partials(0, 9), Instant::now() + TIMEOUT);
+    // After other failures, a message has only three attempts.
+    for _ in 0..4 {
+        peer.refuse(Class::Partials.id()).await;
+    }
+
+    let mut received = Vec::new();
+    let mut stream = peer.accept(Class::Partials.id()).await;
+    stream.read_to_end(&mut received).await.expect("the stream stays whole");
+    assert_eq!(received, frame(&node.host.codec().encode_partials(&partials(0, 9))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
