@@ -138,7 +138,7 @@ impl PeerSender {
                 () = self.outbox.arrived() => {}
                 Ok(()) = connected.changed() => {}
                 () = shared.offer_is_due(), if session.is_some() => {}
-                unconfirmed = shared.broken() => self.send_again(unconfirmed),
+                () = shared.broken() => {}
             }
         }
     }
@@ -152,11 +152,12 @@ impl PeerSender {
         let Some(frame) = message.outgoing.quick_frame(shared.dialect()) else { return Some(message) };
         let begun = Instant::now();
         match shared.write(message, &frame, self.limits.send_deadline).await {
-            Outcome::NeedsItsOwn(message) => return Some(message),
-            Outcome::Written => self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed()),
-            Outcome::Broken(messages) => self.send_again(messages),
+            Outcome::NeedsItsOwn(message) => Some(message),
+            Outcome::Written => {
+                self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed());
+                None
+            }
         }
-        None
     }
 
     /// Puts back messages that may not have arrived.

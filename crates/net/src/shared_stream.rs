@@ -23,10 +23,7 @@ const KEPT: Duration = Duration::from_secs(20);
 /// The most messages that are kept.
 const KEPT_MESSAGES: usize = 4096;
 
-/// A stream that has lasted this long is replaced at once when it breaks.
-const SHORTEST: Duration = Duration::from_secs(5);
-
-/// The pause before the next stream, if one could not be opened or has ended early. Statuses must go on before the peer misses two.
+/// The pause before the next stream, if one could not be opened or has broken. Statuses must go on before the peer misses two.
 const REOPEN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The stream to one peer for one message class.
@@ -49,7 +46,6 @@ pub(crate) type Accepted = (Dialect, Stream, StreamGuard);
 
 struct Open {
     stream: Stream,
-    since: Instant,
     _counted: StreamGuard,
 }
 
@@ -79,13 +75,13 @@ impl SharedStream {
         match result {
             Ok(Some((dialect, stream, counted))) => {
                 self.dialect = Some(dialect);
-                self.open = Some(Open { stream, since: Instant::now(), _counted: counted });
+                self.open = Some(Open { stream, _counted: counted });
             }
             Ok(None) => self.dialect = Some(Dialect::Charon),
             // This says nothing of the peer. If it got no statuses for the rest of the session, it would keep to the old protocol.
             Err(_) => self.offer_at = Some(Instant::now() + REOPEN_PAUSE),
         }
-        self.take_written()
+        self.written.drain(..).map(|(_, message)| message).collect()
     }
 
     /// The dialect in which to send now. Until the peer has answered, it is the one that every peer reads.
@@ -115,31 +111,28 @@ impl SharedStream {
             self.keep(message, begun);
             return Outcome::Written;
         }
-        let mut unconfirmed = self.give_up();
-        unconfirmed.push(message);
-        Outcome::Broken(unconfirmed)
+        self.give_up();
+        self.keep(message.clone(), Instant::now());
+        Outcome::NeedsItsOwn(message)
     }
 
-    /// Waits until the stream breaks, and returns the messages that may not have arrived.
+    /// Waits until the stream breaks, and then gives it up.
     ///
     /// A connection can end while another one keeps the session alive. Without this wait, only the next write would show the loss.
-    pub(crate) async fn broken(&mut self) -> Vec<QueuedMessage> {
+    pub(crate) async fn broken(&mut self) {
         let Some(open) = &mut self.open else { return std::future::pending().await };
         // The peer never writes to a shared stream, so a read returns only when the stream has ended.
         let _ = open.stream.read(&mut [0]).await;
-        // If the peer is stopping, its session ends within this pause, and the messages stay here for its next session. Sent at once, they
-        // would reach only the process that stops.
-        tokio::time::sleep(REOPEN_PAUSE).await;
-        self.give_up()
+        self.give_up();
     }
 
-    /// Drops the broken stream, plans the next offer, and returns the messages that may not have arrived.
-    fn give_up(&mut self) -> Vec<QueuedMessage> {
-        // After a long time, a circuit through a relay may have made way for a direct connection.
-        let has_lasted = self.open.take().is_some_and(|open| open.since.elapsed() >= SHORTEST);
-        let pause = if has_lasted { Duration::ZERO } else { REOPEN_PAUSE };
-        self.offer_at = Some(Instant::now() + pause);
-        self.take_written()
+    /// Drops the broken stream and plans the next offer. The written messages are repeated only after that offer.
+    ///
+    /// If the peer is stopping, its session ends within the pause, and its next session gets the messages. Repeated at once, they would
+    /// reach only the process that stops.
+    fn give_up(&mut self) {
+        self.open = None;
+        self.offer_at = Some(Instant::now() + REOPEN_PAUSE);
     }
 
     fn keep(&mut self, message: QueuedMessage, now: Instant) {
@@ -152,17 +145,11 @@ impl SharedStream {
             self.written.pop_front();
         }
     }
-
-    fn take_written(&mut self) -> Vec<QueuedMessage> {
-        self.written.drain(..).map(|(_, message)| message).collect()
-    }
 }
 
 /// What became of a message.
 pub(crate) enum Outcome {
     Written,
-    /// It is large, or no shared stream is open.
+    /// The message is large, no shared stream is open, or the stream broke under the message.
     NeedsItsOwn(QueuedMessage),
-    /// The stream broke. None of these may have arrived.
-    Broken(Vec<QueuedMessage>),
 }
