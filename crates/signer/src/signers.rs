@@ -159,6 +159,10 @@ impl Signers {
         let mut open: Vec<usize> = (0..results.len()).collect();
         while let Some((position, patience)) = turns.pop_front() {
             let (signer, now) = (&self.signers[position], Instant::now());
+            // Finished signatures must not wait for a signer that has stopped answering.
+            if !signer.is_answering() && results.iter().any(Result::is_ok) {
+                continue;
+            }
             let left = order.until().saturating_duration_since(now);
             let has_all_time = turns.is_empty() || left < PATIENCE / 10;
             let until = if has_all_time { order.until() } else { now + patience.min(left / 2) };
