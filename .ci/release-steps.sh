@@ -1,36 +1,48 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The steps of .ci/release-check. Each has a function, and an entry in `inputs` with the paths that its result depends on.
 
-steps=(simulation model proof known-bugs devnets habits specification routers crash-sweep packages reproducible arm64 engines installs upgrade
-  manual mutants)
+steps=(simulation model proof known-bugs devnets habits specification routers crash-sweep packages reproducible arm64 service fleet docker
+  kubernetes stacks image installs upgrade manual mutants)
+groups[engines]='service fleet docker kubernetes stacks image'
 
 cargo='Cargo.toml Cargo.lock .cargo'
-core="$cargo $(echo crates/{eth,bls,qbft,cluster,slashing,dkg,change,duty,wire}) testing/sim"
-program="$cargo crates testing/mockchain testing/devnet"
+without_tests=':(exclude,glob)crates/**/tests/** :(exclude,glob)crates/**/tests.rs'
+core="$cargo $(echo crates/{eth,bls,qbft,cluster,slashing,dkg,change,duty,wire}) testing/sim $without_tests"
+program_and_tests="$cargo crates testing/mockchain testing/devnet"
+program="$program_and_tests $without_tests"
 # The packages contain the changelog, and some scripts type the manual's commands.
 package="$program xtask packaging Dockerfile compose.yaml docs/operate CHANGELOG.md"
 declare -A inputs=(
   [simulation]="$core .ci/sim"
   [model]="$core testing/model"
   [proof]="$core proof .ci/proof"
-  [known-bugs]="$program testing xtask"
+  [known-bugs]="$program_and_tests testing xtask"
   [devnets]="$program testing/tools e2e/clients e2e/lib"
   [habits]=$program
   [specification]="$program testing/tools e2e/clients .ci/specification"
   [routers]="$program e2e/network"
-  [crash-sweep]="$program testing/tools"
+  [crash-sweep]="$program_and_tests testing/tools"
   [packages]="$package e2e/packages .github/workflows"
   [reproducible]=$package
   [arm64]=$package
-  [engines]="$package e2e/packages e2e/lib .dockerignore"
+  [service]="$package e2e/packages/service.sh e2e/lib"
+  [fleet]="$package e2e/packages/fleet.sh e2e/lib"
+  [docker]="$package e2e/packages/docker.sh e2e/lib"
+  [kubernetes]="$package e2e/packages/kubernetes.sh e2e/lib"
+  [stacks]="$package e2e/packages/stacks.sh e2e/lib"
+  [image]="$package e2e/packages/image.sh e2e/lib .dockerignore"
   [installs]="$package e2e/network e2e/lib"
   [upgrade]="$program e2e/network e2e/lib"
   [manual]='docs book.toml .ci/manual'
-  [mutants]="$program xtask .ci/mutants"
+  [mutants]="$program_and_tests xtask .ci/mutants"
 )
 
 # The previous release, 0.4.0.
 released_commit=0d8c6f81
+
+# Every run of `cargo xtask dist` empties its directory, so the steps test a copy of the packages.
+packed=target/checked-packages
+packed_program=$packed/unpacked/usr/bin/phalanx
 
 # A step calls this with the program that it tests, for the table.
 note_program() { sha256sum "$1" | cut -c1-12 >"$program_note"; }
@@ -58,18 +70,31 @@ require_commit() {
   fi
 }
 
-# Makes the program and its packages, unless those of this commit are there.
+# Makes the program and its packages, unless those in $packed come from the same sources.
 packages() {
+  local paths
+  read -ra paths <<<"$package"
   require_commit
-  [ "$(cat target/packages/commit 2>/dev/null)" = "$(git rev-parse HEAD)" ] || make_packages
-  note_program target/packages/unpacked/usr/bin/phalanx
+  if [ ! -f "$packed/commit" ] || ! git diff --quiet "$(cat "$packed/commit")" HEAD -- "${paths[@]}"; then
+    make_packages
+  fi
+  note_program "$packed_program"
 }
 make_packages() {
-  require_commit
+  local commit
+  commit=$(git rev-parse HEAD)
   cargo xtask dist
-  (cd target/packages && sha256sum --check SHA256SUMS)
-  dpkg-deb --extract target/packages/phalanx_*.deb target/packages/unpacked
-  git rev-parse HEAD >target/packages/commit
+  rm -rf "$packed"
+  cp -r target/packages "$packed"
+  (cd "$packed" && sha256sum --check SHA256SUMS)
+  dpkg-deb --extract "$packed"/phalanx_*.deb "$packed/unpacked"
+  echo "$commit" >"$packed/commit"
+}
+
+# Runs a script of e2e/packages with the packaged program.
+under_engine() { # SCRIPT
+  packages
+  PHALANX=$packed_program DEB=$(realpath "$packed"/phalanx_*.deb) bash "e2e/packages/$1"
 }
 
 step_simulation() { bash .ci/sim; }
@@ -126,9 +151,8 @@ step_crash-sweep() {
 step_packages() {
   # The alert rules and the DAppNode package.
   bash e2e/packages/packages.sh
-  make_packages
-  note_program target/packages/unpacked/usr/bin/phalanx
-  .ci/in-wall-time target/packages/unpacked/usr/bin/phalanx devnet --ceremony --signer mixed --slots 6
+  packages
+  .ci/in-wall-time "$packed_program" devnet --ceremony --signer mixed --slots 6
 }
 
 step_reproducible() {
@@ -136,34 +160,37 @@ step_reproducible() {
   elsewhere=$(mktemp -d)
   trap 'rm -rf "$elsewhere"' EXIT
   git clone --quiet . "$elsewhere"
+  git -C "$elsewhere" checkout --quiet "$(cat "$packed/commit")"
   (cd "$elsewhere" && env -u CARGO_TARGET_DIR cargo xtask dist)
-  diff target/packages/SHA256SUMS "$elsewhere/target/packages/SHA256SUMS"
+  diff "$packed/SHA256SUMS" "$elsewhere/target/packages/SHA256SUMS"
 }
 
 step_arm64() {
   packages
   rustup target add aarch64-unknown-linux-gnu
   apt-get install -qy --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
-  # Every run of `dist` empties its directory.
-  mv target/packages target/packages-amd64
-  trap 'rm -rf target/packages && mv target/packages-amd64 target/packages' EXIT
   cargo xtask dist --target aarch64-unknown-linux-gnu
   dpkg-deb --extract target/packages/phalanx_*_arm64.deb target/packages/unpacked
   # With node 3 killed, every duty needs the emulated node.
-  .ci/in-wall-time target/packages-amd64/unpacked/usr/bin/phalanx devnet --signer own --validators 4 --slots 8 --slot-ms 12000 \
+  .ci/in-wall-time "$packed_program" devnet --signer own --validators 4 --slots 8 --slot-ms 12000 \
     --kill 3@2 --foreign "0=qemu-aarch64 -L /usr/aarch64-linux-gnu $PWD/target/packages/unpacked/usr/bin/phalanx {run}"
 }
 
-step_engines() {
-  packages
-  export PHALANX=target/packages/unpacked/usr/bin/phalanx
-  DEB=$(realpath target/packages/phalanx_*.deb) bash e2e/packages/service.sh
-  for script in fleet docker kubernetes stacks image; do bash "e2e/packages/$script.sh"; done
-}
+step_service() { under_engine service.sh; }
+
+step_fleet() { under_engine fleet.sh; }
+
+step_docker() { under_engine docker.sh; }
+
+step_kubernetes() { under_engine kubernetes.sh; }
+
+step_stacks() { under_engine stacks.sh; }
+
+step_image() { under_engine image.sh; }
 
 step_installs() {
   packages
-  PACKAGE=$(realpath target/packages/phalanx_*.deb) bash e2e/network/ten-minutes.sh
+  PACKAGE=$(realpath "$packed"/phalanx_*.deb) bash e2e/network/ten-minutes.sh
   cargo install --force --locked --git "file://$PWD" --rev "$(git rev-parse HEAD)" --root target/installed phalanx
   .ci/in-wall-time target/installed/bin/phalanx devnet --signer own --slots 6
 }
@@ -171,7 +198,7 @@ step_installs() {
 step_upgrade() {
   packages
   cargo install --locked --git "file://$PWD" --rev "$(git rev-parse $released_commit)" --root target/released phalanx
-  OLD=target/released/bin/phalanx PHALANX=target/packages/unpacked/usr/bin/phalanx STEPS="upgrade downgrade" bash e2e/network/life.sh
+  OLD=target/released/bin/phalanx PHALANX=$packed_program STEPS="upgrade downgrade" bash e2e/network/life.sh
 }
 
 step_manual() { bash .ci/manual; }

@@ -24,6 +24,7 @@ mod tests {
     /// Each step notes that it has run. The second one fails halfway while the file `broken` exists.
     const STEPS: &str = r#"
         steps=(first second)
+        groups[both]='first second'
         declare -A inputs=([first]=one [second]=two)
         note() { echo "$1" >>ran; }
         step_first() { note first; echo abc >"$program_note"; }
@@ -95,6 +96,7 @@ mod tests {
         assert_eq!(project.check(&[]), "0 | second finished | passed abc, passed -");
         assert_eq!(project.check(&[]), "0 |  | passed abc, passed -");
         assert_eq!(project.check(&["--again", "first"]), "0 | first | passed abc, passed -");
+        assert_eq!(project.check(&["--again", "both"]), "0 | first second finished | passed abc, passed -");
         assert_eq!(project.check(&["third"]), "2 |  | ");
     }
 
@@ -106,7 +108,10 @@ mod tests {
         assert_eq!(project.check(&[]), "0 |  | passed abc, passed -");
         project.write("one", "other");
         assert_eq!(project.check(&["--status"]), "1 |  | outdated abc, passed -");
+        assert_eq!(project.check(&[]), "0 | first | passed abc, passed -");
         project.commit();
+        assert_eq!(project.check(&[]), "0 |  | passed abc, passed -");
+        std::fs::remove_file(project.0.path().join("one")).expect("it is there");
         assert_eq!(project.check(&[]), "0 | first | passed abc, passed -");
         project.write(".ci/release-steps.sh", &STEPS.replace("note finished", "note ended"));
         assert_eq!(project.check(&[]), "0 | second ended | passed abc, passed -");
