@@ -129,7 +129,8 @@ step_backup() {
   install --directory --mode 777 "$dir/0/root/srv/backups"
   at_terminal 0 asked types_passphrase "$(command_line 0 fleet backup /srv/backups)"
   finish_terminal 0 asked
-  [ "$(find "$dir/0/root/srv/backups" -name '*.age' | wc -l)" = $validators ] || fail "a backup is missing"
+  [ "$(find "$dir/0/root/srv/backups" -name '*.tar.age' | wc -l)" = $validators ] || fail "a cluster's backup is missing"
+  compgen -G "$dir/0/root/srv/backups/phalanx-fleet-*.json.age" >/dev/null || fail "the backup of the fleet's settings is missing"
   look 0 fleet status || true
 }
 
