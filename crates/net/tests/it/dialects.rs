@@ -195,11 +195,13 @@ async fn a_peer_that_misses_an_offer_gets_another_and_what_was_held_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again() {
+async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_pause() {
     let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
     let (mut stream, sent) = (peer.speak("consensus", Some("2.0.0")).await, phalanx::encode_message(&skip()));
     node.host.send_message(To::All, &skip(), later());
     assert_eq!(next_frame(&mut stream).await.as_ref(), Some(&sent));
+    // The pause keeps the messages for the next session of a peer that is stopping. The statuses below must not shorten it.
+    let end_of_pause = Instant::now() + Duration::from_millis(500);
     drop(stream);
     let statuses = async {
         let mut interval = tokio::time::interval(Duration::from_millis(50));
@@ -213,7 +215,10 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again() {
         let (mut is_repeated, mut is_shared) = (false, false);
         while !(is_repeated && is_shared) {
             let mut stream = peer.accept(FAST).await;
-            is_repeated |= next_frame(&mut stream).await.as_ref() == Some(&sent);
+            if next_frame(&mut stream).await.as_ref() == Some(&sent) {
+                assert!(Instant::now() >= end_of_pause, "the message is repeated within the pause");
+                is_repeated = true;
+            }
             is_shared |= next_frame(&mut stream).await.is_some();
         }
     };

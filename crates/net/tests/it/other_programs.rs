@@ -1,12 +1,14 @@
 //! Peers that run another program, and what only Phalanx nodes exchange.
 
+use std::time::Duration;
+
 use duty::{Duty, DutyKind, PartialSet, Signed};
 use eth::{Root, Slot};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use net::{Class, Event, To};
 use tokio::time::Instant;
 
-use crate::cluster::{Node, TIMEOUT, config, connected, start, with_host};
+use crate::cluster::{Node, TIMEOUT, config, connected, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
 use crate::samples::{key, partials};
 
@@ -85,6 +87,21 @@ async fn a_peer_that_refuses_its_protocols_while_it_starts_gets_the_signatures_a
     let mut stream = peer.accept(Class::Partials.id()).await;
     stream.read_to_end(&mut received).await.expect("the stream stays whole");
     assert_eq!(received, frame(&node.host.codec().encode_partials(&partials(0, 9))));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_signatures_are_given_up_when_they_expire() {
+    let node = start(config(0, 2)).await;
+    let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
+    let _declined_offer = peer.speak("partials", None).await;
+    let expires = Instant::now() + Duration::from_secs(2);
+    node.host.send_partials(To::All, &partials(0, 9), expires);
+
+    tokio::select! {
+        () = peer.refuse_all() => panic!("the connection has ended"),
+        () = wait_until(|| node.metric("p2p_messages_lost", "") > 0.0) => {}
+    }
+    assert!(Instant::now() >= expires, "the signatures are given up before they expire");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

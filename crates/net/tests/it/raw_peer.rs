@@ -128,6 +128,17 @@ impl RawPeer {
         self.unwanted.push(stream);
     }
 
+    /// Refuses the protocol of every stream, until the connection ends.
+    pub(crate) async fn refuse_all(&mut self) {
+        let refusal = [frame(b"/multistream/1.0.0\n"), frame(b"na\n")].concat();
+        while let Some(mut stream) = self.theirs.recv().await {
+            // The other side may have given the stream up already.
+            let _ = stream.write_all(&refusal).await;
+            let _ = stream.flush().await;
+            self.unwanted.push(stream);
+        }
+    }
+
     /// Answers the offer of a shared stream for `consensus` or `partials`. It takes that version, or none as Charon does.
     pub(crate) async fn speak(&mut self, topic: &str, version: Option<&str>) -> SubstreamBox {
         let newest = format!("/phalanx/{topic}/2.0.0");
