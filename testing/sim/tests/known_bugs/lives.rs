@@ -2,7 +2,11 @@
 
 use std::ops::Range;
 
+/// Any change of the simulator gives the seeds other lives. So each test runs enough lives to meet its bug about four times or more.
 const WORLDS: u64 = 60;
+
+/// Only about one life in sixty lowers the threshold while an exit is nearly complete.
+const WORLDS_FOR_A_REMOVAL: u64 = 300;
 
 fn assert_lives_hold(seeds: Range<u64>) {
     for seed in seeds {
@@ -26,7 +30,7 @@ pub(crate) fn a_dropped_exit_stays_dropped() {
 #[test]
 #[ignore = "takes over five seconds"]
 pub(crate) fn a_removal_completes_no_exit() {
-    assert_lives_hold(0..WORLDS);
+    assert_lives_hold(0..WORLDS_FOR_A_REMOVAL);
 }
 
 #[test]
