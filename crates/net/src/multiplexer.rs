@@ -3,6 +3,7 @@
 //! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
 
 mod allowance;
+mod closing;
 mod unread;
 
 use std::collections::VecDeque;
@@ -15,6 +16,7 @@ use futures::future::{Ready, ok};
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
+use tokio_util::sync::CancellationToken;
 use yamux::{ConnectionError, Mode};
 
 use self::allowance::Share;
@@ -44,6 +46,8 @@ pub(crate) struct Connection<C> {
     backlog: VecDeque<Stream>,
     /// Waits for a stream in the backlog.
     taker: Option<Waker>,
+    /// Tells the streams that this node closes the connection.
+    closing: CancellationToken,
 }
 
 impl Yamux {
@@ -58,6 +62,7 @@ impl Yamux {
             share,
             backlog: VecDeque::new(),
             taker: None,
+            closing: CancellationToken::new(),
         }
     }
 }
@@ -97,7 +102,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
         let Poll::Ready(opened) = self.share.during(|| self.yamux.poll_next_inbound(cx)) else {
             return Ok(());
         };
-        let stream = Stream::new(opened.unwrap_or(Err(ConnectionError::Closed))?, &self.share, true);
+        let opened = opened.unwrap_or(Err(ConnectionError::Closed))?;
+        let stream = Stream::new(opened, &self.share, &self.closing, true);
         if self.backlog.len() < BACKLOG {
             self.backlog.push_back(stream);
             self.taker.take().into_iter().for_each(Waker::wake);
@@ -133,10 +139,13 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Connection<C> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        self.yamux.poll_new_outbound(cx).map_ok(|stream| Stream::new(stream, &self.share, false))
+        self.yamux
+            .poll_new_outbound(cx)
+            .map_ok(|stream| Stream::new(stream, &self.share, &self.closing, false))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
+        self.closing.cancel();
         self.yamux.poll_close(cx)
     }
 }

@@ -5,6 +5,8 @@
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Wake;
 use std::time::Duration;
 
 use super::*;
@@ -210,4 +212,38 @@ fn windows_leave_a_quarter_of_the_allowance_to_streams() {
     assert_eq!(windows.len(), 6);
     drop(windows);
     assert_eq!(allowance.held(), 0);
+}
+
+/// A task that notes whether it was woken.
+#[derive(Default)]
+struct Task(AtomicBool);
+
+impl Wake for Task {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The socket is blocked, as that of a dead connection is, so the closing never completes.
+#[test]
+fn closing_a_connection_ends_the_reads_and_writes_that_wait_on_it() {
+    let socket = Socket::default();
+    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
+    let mut stream = opened(&socket, &mut connection, 0, 0).expect("it opens");
+    let tasks = [(); 2].map(|()| Arc::new(Task::default()));
+    let [reader, writer] = tasks.clone().map(Waker::from);
+    let reader = &mut Context::from_waker(&reader);
+    let writer = &mut Context::from_waker(&writer);
+    while Pin::new(&mut stream).poll_write(writer, &[0; 8_192]).is_ready() {
+        settle(&mut connection);
+    }
+    assert!(Pin::new(&mut stream).poll_read(reader, &mut [0]).is_pending());
+    assert!(tasks.iter().all(|task| !task.0.load(Ordering::Relaxed)));
+
+    socket.is_blocked.set(true);
+    assert!(Pin::new(&mut connection).poll_close(&mut Context::from_waker(Waker::noop())).is_pending());
+
+    assert_eq!(tasks.map(|task| task.0.load(Ordering::Relaxed)), [true, true]);
+    assert!(matches!(Pin::new(&mut stream).poll_read(reader, &mut [0]), Poll::Ready(Err(_))));
+    assert!(matches!(Pin::new(&mut stream).poll_write(writer, &[0]), Poll::Ready(Err(_))));
 }

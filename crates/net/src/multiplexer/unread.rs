@@ -10,8 +10,10 @@ use std::task::{Context, Poll, ready};
 
 use futures::{AsyncRead, AsyncWrite};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use super::allowance::{Allowance, Share, Slot};
+use super::closing::ClosingWatch;
 
 /// The bytes of a frame's head: version, type, two of flags, four of the stream's number, four of the length.
 const HEAD: usize = 12;
@@ -25,13 +27,27 @@ pub(crate) struct Stream {
     slot: Slot,
     allowance: Allowance,
     key: u64,
+    /// Different tasks may read and write, so each has a watch.
+    reader: ClosingWatch,
+    writer: ClosingWatch,
 }
 
 impl Stream {
-    pub(super) fn new(stream: yamux::Stream, share: &Share, is_inbound: bool) -> Stream {
+    pub(super) fn new(
+        stream: yamux::Stream,
+        share: &Share,
+        closing: &CancellationToken,
+        is_inbound: bool,
+    ) -> Stream {
         let (number, slot) = (stream.id().val(), Arc::new(Mutex::new(Some(stream))));
         let key = share.open(number, Arc::clone(&slot), is_inbound);
-        Stream { slot, allowance: share.allowance.clone(), key }
+        Stream {
+            slot,
+            allowance: share.allowance.clone(),
+            key,
+            reader: ClosingWatch::new(closing),
+            writer: ClosingWatch::new(closing),
+        }
     }
 
     fn poll<T>(
@@ -55,16 +71,22 @@ impl Drop for Stream {
 }
 
 impl AsyncRead for Stream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        let count = ready!(self.poll(|stream| stream.poll_read(cx, buffer)))?;
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let polled = self.poll(|stream| stream.poll_read(cx, buffer));
+        let count = ready!(self.reader.guard(cx, polled))?;
         self.allowance.note_read(self.key, count);
         Poll::Ready(Ok(count))
     }
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll(|stream| stream.poll_write(cx, bytes))
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let polled = self.poll(|stream| stream.poll_write(cx, bytes));
+        self.writer.guard(cx, polled)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -19,6 +19,9 @@ use crate::samples::{key, prepare};
 /// The keys of relays, unlike those of the nodes.
 const RELAY: u8 = 100;
 
+/// A node keeps one stream to a peer for consensus messages, and one for partial signatures.
+const SHARED_STREAMS: f64 = 2.0;
+
 async fn relay() -> RelayHost {
     relay_with(RELAY, "/ip4/127.0.0.1/tcp/0", RelayLimits::default()).await
 }
@@ -144,6 +147,10 @@ async fn a_circuit_gives_way_to_a_direct_connection() {
         wait_until(|| open("direct") >= 1.0 && open("relay") == 0.0).await;
     }
     exchange(&mut nodes, 100).await;
+    // A stream that outlived the circuit would keep one of the peer's slots for ever.
+    for node in &nodes {
+        wait_until(|| node.metric("p2p_peer_streams", "direction=\"inbound\"") == SHARED_STREAMS).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
