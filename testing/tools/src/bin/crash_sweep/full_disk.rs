@@ -87,7 +87,7 @@ async fn full(
     let started = cluster.next_slot();
     let mut wrong: Vec<String> = checks::attests(cluster, started, report).await?.into_iter().collect();
     cluster.until(cluster.next_slot(), EARLY).await;
-    let filler = disk.fill();
+    let filler = disk.fill().map_err(Error::Tracing)?;
     // On a busy machine the slot may have begun before the disk was full.
     let slot = cluster.next_slot();
     cluster.until(Slot(slot.0 + FULL_SLOTS), EARLY).await;
@@ -194,19 +194,20 @@ impl Disk {
         mount(&["-o", &format!("remount,{how}")], &self.path)
     }
 
-    /// Takes all space, and keeps taking it.
-    fn fill(&self) -> Filler {
+    /// Takes all space before it returns, and keeps taking it.
+    fn fill(&self) -> Result<Filler, String> {
         let path = self.path.join("filler");
+        let mut file = File::create(&path).map_err(|why| format!("{}: {why}", path.display()))?;
+        take_all_space(&mut file);
         let ended = Arc::new(AtomicBool::new(false));
-        let (file, until) = (path.clone(), Arc::clone(&ended));
+        let until = Arc::clone(&ended);
         let thread = std::thread::spawn(move || {
-            let Ok(mut file) = File::create(file) else { return };
             while !until.load(Ordering::Relaxed) {
-                while file.write(&[0; 4096]).is_ok() {}
+                take_all_space(&mut file);
                 std::thread::sleep(FILL_PAUSE);
             }
         });
-        Filler { path, ended, thread }
+        Ok(Filler { path, ended, thread })
     }
 }
 
@@ -215,6 +216,10 @@ impl Drop for Disk {
         // A process that still has a file open there delays the unmounting.
         let _ = Command::new("umount").arg("-l").arg(&self.path).status();
     }
+}
+
+fn take_all_space(file: &mut File) {
+    while file.write(&[0; 4096]).is_ok() {}
 }
 
 fn mount(arguments: &[&str], path: &Path) -> Result<(), String> {
