@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use eth::Slot;
+use eth::{Epoch, Slot};
 
 use crate::checks;
 use crate::cluster::Cluster;
@@ -18,6 +18,9 @@ use devnet::Error;
 
 /// Slots without space.
 const FULL_SLOTS: u64 = 2;
+
+/// How often the sweep tries to fit those slots into the epoch in which the victim has started.
+const FULL_ATTEMPTS: u32 = 3;
 
 /// Slots on a disk that turned read only.
 const DEAD_SLOTS: u64 = 2;
@@ -80,26 +83,39 @@ async fn full(
     report: &mut Report,
     progress: &mut impl FnMut(&str),
 ) -> Result<(), Error> {
-    // Soon after a start the ledger's log is so short that the next commit needs space.
-    cluster.stop_victim().await?;
-    cluster.restart().await?;
-    // A node that has just started may miss its first slot, whatever its disk does.
-    let started = cluster.next_slot();
-    let mut wrong: Vec<String> = checks::attests(cluster, started, report).await?.into_iter().collect();
-    cluster.until(cluster.next_slot(), EARLY).await;
-    let filler = disk.fill().map_err(Error::Tracing)?;
-    // On a busy machine the slot may have begun before the disk was full.
-    let slot = cluster.next_slot();
-    cluster.until(Slot(slot.0 + FULL_SLOTS), EARLY).await;
-    cluster.read_new()?;
-    wrong.extend(checks::in_ledger(cluster, scratch)?);
-    wrong.extend((0..FULL_SLOTS).flat_map(|more| without_ledger(cluster, Slot(slot.0 + more))));
-    filler.empty();
-    wrong.extend(checks::attests(cluster, Slot(slot.0 + FULL_SLOTS), report).await?);
-    progress(&format!(
-        "  slots {slot} and {}: the disk is full; then there is space",
-        slot.0 + FULL_SLOTS - 1
-    ));
+    let mut wrong = Vec::new();
+    for _ in 0..FULL_ATTEMPTS {
+        // Soon after a start the ledger's log is so short that the next commit needs space. That holds only until the epoch ends: the
+        // ledger then begins a new log in the space of the old one, and can commit on a full disk.
+        let epoch = Epoch(cluster.spec.epoch_of(cluster.next_slot()).0 + 1);
+        cluster.until(cluster.spec.first_slot(epoch), Duration::ZERO).await;
+        cluster.stop_victim().await?;
+        cluster.restart().await?;
+        // A node that has just started may miss its first slot, whatever its disk does.
+        let started = cluster.next_slot();
+        wrong.extend(checks::attests(cluster, started, report).await?);
+        cluster.until(cluster.next_slot(), EARLY).await;
+        let filler = disk.fill().map_err(Error::Tracing)?;
+        // On a busy machine the slot may have begun before the disk was full.
+        let first = cluster.next_slot();
+        let last = Slot(first.0 + FULL_SLOTS - 1);
+        let after = Slot(last.0 + 1);
+        cluster.until(after, EARLY).await;
+        cluster.read_new()?;
+        wrong.extend(checks::in_ledger(cluster, scratch)?);
+        filler.empty();
+        if cluster.spec.epoch_of(last) != epoch {
+            report.slow_slots += FULL_SLOTS;
+            continue;
+        }
+        wrong.extend((first.0..=last.0).flat_map(|slot| without_ledger(cluster, Slot(slot))));
+        wrong.extend(checks::attests(cluster, after, report).await?);
+        progress(&format!("  slots {first} and {last}: the disk is full; then there is space"));
+        report.point("full disk", "tmpfs", wrong);
+        return Ok(());
+    }
+    wrong
+        .push("the machine was too slow to restart the victim and fill its disk within one epoch".to_owned());
     report.point("full disk", "tmpfs", wrong);
     Ok(())
 }

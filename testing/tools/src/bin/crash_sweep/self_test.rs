@@ -24,10 +24,11 @@ pub(crate) async fn sweep(
     progress: &mut impl FnMut(&str),
 ) -> Result<(), Error> {
     for _ in 0..SLOW_SLOTS {
-        let slot = cluster.next_slot();
-        cluster.until(slot, EARLY).await;
+        cluster.until(cluster.next_slot(), EARLY).await;
         let before = Image::of(cluster.ledger())?;
         let tracer = attach(cluster, Some(NO_SYNCS.to_owned()), scratch).await?;
+        // On a busy machine the slot may have begun before the syncs were disabled.
+        let slot = cluster.next_slot();
         cluster.until(Slot(slot.0 + 1), EARLY).await;
         let calls = tracer.end().await;
         cluster.read_new()?;
