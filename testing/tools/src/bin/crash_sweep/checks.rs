@@ -29,7 +29,7 @@ pub(crate) fn in_ledger(cluster: &Cluster, scratch: &Path) -> Result<Vec<String>
 }
 
 /// Like `in_ledger`, and for the ledgers that a power cut would leave now. `before` is a copy of its files from before
-/// the calls.
+/// the calls. The victim must not run.
 pub(crate) fn on_disk(
     cluster: &Cluster,
     before: &Image,
@@ -37,26 +37,29 @@ pub(crate) fn on_disk(
     scratch: &Path,
 ) -> Result<Vec<String>, Error> {
     let mut wrong = in_ledger(cluster, scratch)?;
-    wrong.extend(lost_without_power(cluster, before, calls, scratch)?);
+    let after = Image::of(cluster.ledger())?;
+    wrong.extend(lost_without_power(cluster, before, &after, calls, scratch));
     Ok(wrong)
 }
 
-/// The signatures that were sent and that a power cut would now remove from the ledger.
+/// The signatures that were sent and that a power cut would remove from the ledger. `calls` must have all writes between the copies
+/// `before` and `after`.
 pub(crate) fn lost_without_power(
     cluster: &Cluster,
     before: &Image,
+    after: &Image,
     calls: &[Call],
     scratch: &Path,
-) -> Result<Vec<String>, Error> {
+) -> Vec<String> {
     let unsynced = Unsynced::after(calls, cluster.ledger());
     if unsynced.bytes() == 0 {
-        return Ok(Vec::new());
+        return Vec::new();
     }
-    let image = Image::of(cluster.ledger())?;
-    let (cut, torn) = (image.after_power_cut(&unsynced, before), image.torn(&unsynced, before));
+    let cut = after.after_power_cut(&unsynced, before);
+    let torn = after.torn(&unsynced, before);
     let mut lost = missing(cluster, "the ledger after a power cut", cut.records(scratch));
     lost.extend(missing(cluster, "the ledger after a power cut with torn writes", torn.records(scratch)));
-    Ok(lost)
+    lost
 }
 
 fn missing(cluster: &Cluster, ledger: &str, records: Result<Records, String>) -> Vec<String> {

@@ -55,7 +55,7 @@ impl Records {
 }
 
 impl Image {
-    /// Copies the files. The victim must not run.
+    /// Copies the files.
     ///
     /// # Errors
     /// They cannot be read.

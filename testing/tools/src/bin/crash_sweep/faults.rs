@@ -101,6 +101,16 @@ pub(crate) async fn attach(
     Tracer::attach(&watch, scratch.join("faults.strace")).await
 }
 
+/// Reads what the victim has sent, copies its ledger, and then ends the trace. Returns the copy and the traced calls.
+///
+/// The victim goes on running. A later copy could have a commit whose sync is missing from the trace, and a later reading could have a
+/// signature whose record is missing from the copy.
+pub(crate) async fn detach(cluster: &mut Cluster, tracer: Tracer) -> Result<(Image, Vec<Call>), Error> {
+    cluster.read_new()?;
+    let image = Image::of(cluster.ledger())?;
+    Ok((image, tracer.end().await))
+}
+
 struct Fault {
     error: &'static str,
     /// Names of system calls, each counted by itself.
@@ -125,21 +135,20 @@ impl Fault {
         // On a busy machine the slot may have begun before the fault, and a signature may rightly have left in it.
         let slot = cluster.next_slot();
         cluster.until(Slot(slot.0 + 1), EARLY).await;
-        cluster.read_new()?;
-        let mut wrong = Vec::new();
+        let (after, calls) = detach(cluster, tracer).await?;
+        let mut wrong = checks::lost_without_power(cluster, &before, &after, &calls, scratch);
         if *extent == Extent::Everything {
             wrong.extend(without_ledger(cluster, slot));
         }
-        // The victim retries. As soon as it can write, it may sign late duties.
-        let calls = tracer.end().await;
         let failed: Vec<&Call> = calls.iter().filter(|call| call.returned == Some(-1)).collect();
         let Some(first) = failed.first() else {
             report.not_reached += 1;
             return Ok(format!("  slot {slot}: {error} at call {at} of {}: not reached", self.calls));
         };
         let place = format!("{} {}", first.name, cluster.name_of(&first.target));
+        // The victim retries. As soon as it can write, it may sign late duties.
         cluster.read_new()?;
-        wrong.extend(checks::on_disk(cluster, &before, &calls, scratch)?);
+        wrong.extend(checks::in_ledger(cluster, scratch)?);
         wrong.extend(checks::attests(cluster, Slot(slot.0 + 1), report).await?);
         let (what, place) = match extent {
             Extent::Once => (error.to_string(), place),

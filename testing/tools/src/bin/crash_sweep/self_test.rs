@@ -8,7 +8,7 @@ use eth::Slot;
 use crate::checks::{self, SLOW_SLOTS};
 use crate::cluster::Cluster;
 use crate::disk::Image;
-use crate::faults::{EARLY, attach};
+use crate::faults::{EARLY, attach, detach};
 use crate::report::Report;
 use devnet::Error;
 
@@ -30,13 +30,12 @@ pub(crate) async fn sweep(
         // On a busy machine the slot may have begun before the syncs were disabled.
         let slot = cluster.next_slot();
         cluster.until(Slot(slot.0 + 1), EARLY).await;
-        let calls = tracer.end().await;
-        cluster.read_new()?;
+        let (after, calls) = detach(cluster, tracer).await?;
         if !cluster.did(slot, DutyKind::Attester) {
             report.slow_slots += 1;
             continue;
         }
-        let lost = checks::lost_without_power(cluster, &before, &calls, scratch)?;
+        let lost = checks::lost_without_power(cluster, &before, &after, &calls, scratch);
         let of_slot = format!("{slot}/{} ", DutyKind::Attester.name());
         let found = lost.iter().find(|why| why.starts_with(&of_slot));
         progress(&format!("  slot {slot}: no syncs; found: {}", found.map_or("nothing", String::as_str)));
