@@ -128,6 +128,16 @@ impl Cluster {
     }
 }
 
+/// Waits until a node has carried out a change that was just approved, and has switched to the new lock.
+///
+/// The ceremony and the switch are two steps, and each has its own time limit. A node may postpone its restart for the ceremony by six
+/// epochs, and its switch by twelve. Together these delays can be longer than the limit of one step.
+#[track_caller]
+fn wait_for_ceremony_and_switch(node: &mut Running) {
+    node.wait_for_any(&["the new key shares begin at", "this node takes the new validators at"]);
+    node.wait_for("has switched to the new cluster lock");
+}
+
 fn keystores(directory: &Path) -> Vec<String> {
     let found =
         custody::KeystoreDirectory::read(&directory.join("validator_keys"), None).expect("it is there").0;
@@ -272,7 +282,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     cluster.with_backup(3, "backup");
     cluster.agree(&[1, 0, 2, 3], &["validators", "1"]);
     for node in &mut nodes {
-        node.wait_for("has switched to the new cluster lock");
+        wait_for_ceremony_and_switch(node);
         assert!(node.wait_for("the node is running").contains("validators=3"), "{}", node.heard());
     }
     let now = keystores(&cluster.directory(1));

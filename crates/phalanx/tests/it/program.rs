@@ -205,17 +205,23 @@ impl Running {
     /// Waits for a line that contains this text.
     #[track_caller]
     pub(crate) fn wait_for(&mut self, part: &str) -> String {
+        self.wait_for_any(&[part])
+    }
+
+    /// Waits for a line that contains one of these texts.
+    #[track_caller]
+    pub(crate) fn wait_for_any(&mut self, parts: &[&str]) -> String {
         let until = Instant::now() + PATIENCE;
         loop {
             let left = until.saturating_duration_since(Instant::now());
             match self.lines.recv_timeout(left) {
                 Ok(line) => {
                     self.heard.push(line.clone());
-                    if line.contains(part) {
+                    if parts.iter().any(|part| line.contains(part)) {
                         return line;
                     }
                 }
-                Err(_) => panic!("never heard {part:?}, but:\n{}", self.heard.join("\n")),
+                Err(_) => panic!("never heard {parts:?}, but:\n{}", self.heard.join("\n")),
             }
         }
     }

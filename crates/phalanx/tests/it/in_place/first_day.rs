@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::{Cluster, keystores};
+use super::{Cluster, keystores, wait_for_ceremony_and_switch};
 use crate::process::wait_until;
 use crate::program::Running;
 
@@ -16,7 +16,7 @@ impl Cluster {
     ) {
         self.agree(operators, words);
         for node in nodes {
-            node.wait_for("has switched to the new cluster lock");
+            wait_for_ceremony_and_switch(node);
             node.wait_for("the node is running");
         }
     }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use super::Cluster;
+use super::{Cluster, wait_for_ceremony_and_switch};
 use crate::program::Running;
 
 #[test]
@@ -16,7 +16,7 @@ fn a_snapshot_that_cannot_dial_is_told_of_its_end_by_the_peers_that_dial_it() {
     let mut nodes = Vec::from([0, 1, 2, 3].map(|node| cluster.start(node)));
     cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
     for node in &mut nodes {
-        node.wait_for("has switched to the new cluster lock");
+        wait_for_ceremony_and_switch(node);
     }
 
     drop(nodes.pop());
