@@ -162,7 +162,7 @@ def one_ceremony(nodes: int, validators: int) -> str:
         def start(node: int) -> subprocess.Popen[bytes]:
             peers = ",".join(f"{peer}={address}" for peer, address in enumerate(addresses) if peer != node)
             flags = f"dkg --data-dir {node} --definition-file all/cluster-definition.json --output-dir keys{node}"
-            flags += f" --insecure-keys --log-level error --p2p-tcp-address {addresses[node]} --p2p-peers {peers}"
+            flags += f" --log-level error --p2p-tcp-address {addresses[node]} --p2p-peers {peers}"
             return subprocess.Popen(
                 [phalanx, *flags.split()], cwd=place, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
             )
