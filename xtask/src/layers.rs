@@ -15,8 +15,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("change", "eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
-    // No crate may use it, because its protocol is unreviewed.
-    ("threshold-xmss", "qbft"),
     ("confinement", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "eth bls cluster dkg slashing"),
@@ -51,6 +49,8 @@ const ALLOWED: &[(&str, &str)] = &[
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.
     ("model", ""),
+    // No crate may use it, because its protocol is unreviewed.
+    ("threshold-xmss", "qbft"),
 ];
 
 /// Crates that do no I/O.

@@ -96,7 +96,7 @@ fn target(root: &Path) -> PathBuf {
 /// The directories of the crates that the architecture's rules cover.
 fn packages(root: &Path) -> Vec<PathBuf> {
     let mut packages = Vec::new();
-    for directory in ["crates", "testing"] {
+    for directory in ["crates", "testing", "research"] {
         let entries = std::fs::read_dir(root.join(directory)).expect("the workspace has crates");
         packages.extend(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()));
     }
