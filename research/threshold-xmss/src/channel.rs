@@ -3,15 +3,26 @@
 //! The tag is a keyed hash of header and content, and also selects the key stream (the SIV construction). So a channel needs no nonce and
 //! no state, and a restored keeper cannot reuse a key stream for another content.
 
-use crate::bytes::{derive, expand, keyed_hash, xor_into};
+use std::collections::BTreeMap;
+
+use crate::bytes::{Secret, derive, expand, keyed_hash, xor_into};
 use crate::error::Error;
 use crate::scheme::{Hasher, Leaf};
-use crate::secrets::Secrets;
 
 /// The limit of an envelope's content. The longest contents are those of a joint computation.
 const MAX_CONTENT_BYTES: usize = 32 << 20;
 /// The limit of a message in a subject, which no table exceeds.
 const MAX_MESSAGE_BYTES: usize = 48;
+
+/// One party's keys for its channels to other parties.
+#[derive(Clone)]
+pub(crate) struct Keyring {
+    /// The name of the generation for which the keys were drawn.
+    pub(crate) generation: [u8; 32],
+    pub(crate) owner: usize,
+    /// Each key, by the party at the channel's other end.
+    pub(crate) keys: BTreeMap<usize, Secret>,
+}
 
 /// What an envelope is about. The subject is authentic, but not secret.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,33 +93,33 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// The envelope from the holder of `secrets` to one of its peers.
+    /// The envelope from the owner of `keyring` to one of its peers.
     pub(crate) fn seal(
-        secrets: &Secrets,
+        keyring: &Keyring,
         hasher: &Hasher,
         recipient: usize,
         subject: Subject,
         content: &[u8],
     ) -> Envelope {
-        let key = &secrets.channel_keys[&recipient];
+        let key = &keyring.keys[&recipient];
         let mut envelope =
-            Envelope { sender: secrets.operator(), recipient, subject, sealed: Vec::new(), tag: [0; 32] };
-        envelope.tag = derive(key, "tag", &[&envelope.header(secrets, hasher), content]);
+            Envelope { sender: keyring.owner, recipient, subject, sealed: Vec::new(), tag: [0; 32] };
+        envelope.tag = derive(key, "tag", &[&envelope.header(keyring, hasher), content]);
         envelope.sealed = expand(key, "key stream", &[&envelope.tag], content.len());
         xor_into(&mut envelope.sealed, content);
         envelope
     }
 
-    /// The content, if the envelope is authentic, is for the holder of `secrets`, and has `length` bytes.
-    pub(crate) fn open(&self, secrets: &Secrets, hasher: &Hasher, length: usize) -> Result<Vec<u8>, Error> {
-        let key = secrets.channel_keys.get(&self.sender).ok_or(Error::NotAuthentic)?;
-        if self.recipient != secrets.operator() || self.exceeds_limits() {
+    /// The content, if the envelope is authentic, is for the owner of `keyring`, and has `length` bytes.
+    pub(crate) fn open(&self, keyring: &Keyring, hasher: &Hasher, length: usize) -> Result<Vec<u8>, Error> {
+        let key = keyring.keys.get(&self.sender).ok_or(Error::NotAuthentic)?;
+        if self.recipient != keyring.owner || self.exceeds_limits() {
             return Err(Error::NotAuthentic);
         }
         let mut content = expand(key, "key stream", &[&self.tag], self.sealed.len());
         xor_into(&mut content, &self.sealed);
         // BLAKE3's hashes compare in constant time.
-        if keyed_hash(key, "tag", &[&self.header(secrets, hasher), &content]).finalize() != self.tag {
+        if keyed_hash(key, "tag", &[&self.header(keyring, hasher), &content]).finalize() != self.tag {
             return Err(Error::NotAuthentic);
         }
         if content.len() != length {
@@ -131,8 +142,8 @@ impl Envelope {
         self.sealed.len() > MAX_CONTENT_BYTES
     }
 
-    fn header(&self, secrets: &Secrets, hasher: &Hasher) -> Vec<u8> {
+    fn header(&self, keyring: &Keyring, hasher: &Hasher) -> Vec<u8> {
         let indices = [self.sender as u8, self.recipient as u8];
-        [&secrets.generation().id[..], &hasher.label(), &indices, &self.subject.to_bytes()].concat()
+        [&keyring.generation[..], &hasher.label(), &indices, &self.subject.to_bytes()].concat()
     }
 }

@@ -111,7 +111,7 @@ impl Joint {
         let Some(round) = self.awaited_round(envelope) else { return Ok(progress) };
         let operator = self.secrets.operator();
         let length = exchange::content_bytes(&self.plan, round, envelope.sender, operator);
-        let content = envelope.open(&self.secrets, &self.plan.chunk.hasher, length)?;
+        let content = envelope.open(&self.secrets.channel_keys, &self.plan.chunk.hasher, length)?;
         self.received.entry(round).or_default().insert(envelope.sender, content);
 
         while let Some(contents) = self.take_complete_round() {
@@ -161,7 +161,7 @@ impl Joint {
         let mut envelopes = Vec::new();
         for (peer, content) in exchange::pack(&self.plan, self.secrets.operator(), &known) {
             envelopes.push(Envelope::seal(
-                &self.secrets,
+                &self.secrets.channel_keys,
                 &self.plan.chunk.hasher,
                 peer,
                 subject.clone(),

@@ -160,7 +160,7 @@ impl Keeper {
         };
         // Every operator holds the same number of seeds.
         let length = self.secrets.seeds.len() * phase.term_bytes(&self.ledger.hasher);
-        let terms = envelope.open(&self.secrets, &self.ledger.hasher, length)?;
+        let terms = envelope.open(&self.secrets.channel_keys, &self.ledger.hasher, length)?;
         Ok(Received { sender: envelope.sender, phase, leaf, message: message.clone(), terms })
     }
 }

@@ -50,7 +50,13 @@ impl Remask {
             xor_into(&mut difference, &chunk.mask_term(&former.seeds[term]));
             xor_into(&mut partial, &difference);
             for peer in term.iter().filter(|peer| remaining_peers.contains(*peer)) {
-                envelopes.push(Envelope::seal(next, hasher, peer, subject.clone(), &difference));
+                envelopes.push(Envelope::seal(
+                    &next.channel_keys,
+                    hasher,
+                    peer,
+                    subject.clone(),
+                    &difference,
+                ));
             }
         }
         let remask = Remask {
@@ -74,7 +80,7 @@ impl Remask {
         if envelope.subject != self.subject || !self.remaining_peers.contains(envelope.sender) {
             return Ok(None);
         }
-        let copy = envelope.open(&self.next, &self.chunk.hasher, self.chunk.stored_bytes())?;
+        let copy = envelope.open(&self.next.channel_keys, &self.chunk.hasher, self.chunk.stored_bytes())?;
         self.copies.entry(envelope.sender).or_insert(copy);
         let generation = self.next.generation();
         let Some(lacking) = agreed(&self.copies, generation.faults()) else { return Ok(None) };

@@ -6,6 +6,7 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 use crate::bytes::{Secret, derive, expand};
+use crate::channel::Keyring;
 use crate::error::Error;
 use crate::operators::{MAX_OPERATORS, OperatorSet};
 use crate::scheme::{Hasher, Leaf, Scheme};
@@ -67,7 +68,7 @@ pub struct Secrets {
     /// The seed of each term whose name lacks this operator.
     pub(crate) seeds: BTreeMap<OperatorSet, Secret>,
     /// The key that this operator shares with each other one.
-    pub(crate) channel_keys: BTreeMap<usize, Secret>,
+    pub(crate) channel_keys: Keyring,
 }
 
 impl Secrets {
@@ -117,11 +118,12 @@ impl Secrets {
             let held_terms = generation.terms().into_iter().filter(|term| !term.contains(operator));
             let peers = generation.operators().without(operator);
             let pair = |peer| OperatorSet::default().with(operator).with(peer);
+            let keys = peers.iter().map(|peer| (peer, secret("channel key", pair(peer)))).collect();
             all.push(Secrets {
                 generation,
                 operator,
                 seeds: held_terms.map(|term| (term, secret("seed", term))).collect(),
-                channel_keys: peers.iter().map(|peer| (peer, secret("channel key", pair(peer)))).collect(),
+                channel_keys: Keyring { generation: generation.id, owner: operator, keys },
             });
         }
         all

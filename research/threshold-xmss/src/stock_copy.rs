@@ -34,7 +34,7 @@ impl StockCopy {
             return Err(Error::WrongOperators);
         }
         let (chunk, values) = Chunk::of_stock(secrets.generation(), hasher, stock)?;
-        Ok(Envelope::seal(secrets, hasher, recipient, subject(secrets, &chunk), &values))
+        Ok(Envelope::seal(&secrets.channel_keys, hasher, recipient, subject(secrets, &chunk), &values))
     }
 
     /// Begins to wait for copies of these leaves.
@@ -57,7 +57,8 @@ impl StockCopy {
         if envelope.subject != subject(&self.secrets, &self.chunk) {
             return Ok(None);
         }
-        let copy = envelope.open(&self.secrets, &self.chunk.hasher, self.chunk.stored_bytes())?;
+        let copy =
+            envelope.open(&self.secrets.channel_keys, &self.chunk.hasher, self.chunk.stored_bytes())?;
         self.copies.entry(envelope.sender).or_insert(copy);
         let generation = self.secrets.generation();
         let values = agreed(&self.copies, generation.faults());

@@ -1,12 +1,15 @@
 //! Tests that play faulty operators, and so need the inside of the crate.
 
 mod dealer;
+mod eavesdropper;
 mod fixture;
 mod hostile_node;
 mod joint;
 mod keepers;
 mod ledger;
+mod liar;
 mod replacement;
 mod secrecy;
 mod signing;
 mod simulation;
+mod vectors;

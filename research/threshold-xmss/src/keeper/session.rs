@@ -172,7 +172,7 @@ impl Session {
             Phase::Release => Subject::Release { leaf: self.leaf, message: self.message.clone() },
         };
         for peer in secrets.peers().iter() {
-            let envelope = Envelope::seal(secrets, hasher, peer, subject.clone(), terms);
+            let envelope = Envelope::seal(&secrets.channel_keys, hasher, peer, subject.clone(), terms);
             out.push(Output::Send(envelope.clone()));
             self.sent.push(envelope);
         }

@@ -35,8 +35,13 @@ impl Keeper {
         }
         let Some(floors) = self.ledger.own_report() else { return };
         for peer in self.secrets.peers().iter() {
-            let report =
-                Envelope::seal(&self.secrets, &self.ledger.hasher, peer, Subject::Report, &floors.to_bytes());
+            let report = Envelope::seal(
+                &self.secrets.channel_keys,
+                &self.ledger.hasher,
+                peer,
+                Subject::Report,
+                &floors.to_bytes(),
+            );
             out.push(Output::Send(report));
         }
     }
@@ -69,7 +74,7 @@ impl Keeper {
     }
 
     fn open_report(&self, age: Age, envelope: &Envelope) -> Result<Floors, Error> {
-        let content = envelope.open(&self.secrets, &self.ledger.hasher, size_of::<Floors>())?;
+        let content = envelope.open(&self.secrets.channel_keys, &self.ledger.hasher, size_of::<Floors>())?;
         let replacement = self.secrets.generation().replacement.ok_or(Error::WrongGeneration)?;
         let floors = Floors::from_bytes(&content);
         // The newcomer never voted with the old seeds, so its word cannot stand for that of the operator who has left.

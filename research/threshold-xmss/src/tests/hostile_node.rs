@@ -116,8 +116,13 @@ fn votes_for_a_chosen_root_make_no_keeper_vote() {
         let mut keeper = new_keeper(&fixture.secrets[0], &fixture.hasher);
         let subject = Subject::Vote { leaf: Leaf::top(1), message: vec![9; 16] };
         for peer in &fixture.secrets[1..] {
-            let vote =
-                Envelope::seal(peer, &fixture.hasher, 0, subject.clone(), &vec![0; 16 * peer.seeds.len()]);
+            let vote = Envelope::seal(
+                &peer.channel_keys,
+                &fixture.hasher,
+                0,
+                subject.clone(),
+                &vec![0; 16 * peer.seeds.len()],
+            );
             assert_eq!(step(&mut keeper, Input::Receive(vote)), []);
         }
     }

@@ -21,14 +21,23 @@ pub(super) fn step(keeper: &mut Keeper, input: Input) -> Vec<Output> {
     out
 }
 
+/// The envelopes among the outputs.
+pub(super) fn sent(outputs: impl IntoIterator<Item = Output>) -> Vec<Envelope> {
+    let mut envelopes = Vec::new();
+    for output in outputs {
+        if let Output::Send(envelope) = output {
+            envelopes.push(envelope);
+        }
+    }
+    envelopes
+}
+
 /// An authentic envelope with another content, as only its sender can make it.
 pub(super) fn reseal(fixture: &Fixture, envelope: &Envelope, change: impl FnOnce(&mut Vec<u8>)) -> Envelope {
-    let Envelope { sender, recipient, .. } = *envelope;
-    let mut content = envelope
-        .open(&fixture.secrets[recipient], &fixture.hasher, envelope.sealed.len())
-        .expect("an authentic envelope");
+    let mut content = fixture.content(envelope);
     change(&mut content);
-    Envelope::seal(&fixture.secrets[sender], &fixture.hasher, recipient, envelope.subject.clone(), &content)
+    let keyring = fixture.sealing_keys(envelope);
+    Envelope::seal(keyring, &fixture.hasher, envelope.recipient, envelope.subject.clone(), &content)
 }
 
 pub(super) struct Keepers {
@@ -75,6 +84,11 @@ impl Keepers {
             self.give(operator, input.clone());
         }
         self.deliver_all();
+    }
+
+    /// All envelopes so far.
+    pub(super) fn traffic(&self) -> Vec<Envelope> {
+        sent(self.outputs.iter().map(|(_, output)| output.clone()))
     }
 
     /// What each operator has opened of this leaf.

@@ -64,7 +64,7 @@ fn switch(keepers: &mut Keepers, next: &Fixture, newcomer: usize) {
 
 fn report(next: &Fixture, sender: usize, recipient: usize, floors: [u64; 3]) -> Input {
     Input::Receive(Envelope::seal(
-        &next.secrets[sender],
+        &next.secrets[sender].channel_keys,
         &next.hasher,
         recipient,
         Subject::Report,

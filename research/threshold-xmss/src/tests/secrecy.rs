@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::fixture::{Fixture, entropy};
+use super::fixture::{Fixture, VALIDATOR, entropy};
 use super::joint::{ONE_CHAIN, assert_equals_the_dealer, run};
 use crate::bytes::expand;
 use crate::joint::plan::{Plan, Transfer};
@@ -84,7 +84,7 @@ fn no_pad_repeats_within_or_between_computations() {
         let participants = first_participants(operators);
         let mut computations = vec![
             (with_key(ONE_CHAIN, 1), participants, vec![Leaf::top(0)]),
-            (with_key(Scheme { height: 9, ..ONE_CHAIN }, 0), participants, vec![Leaf::top(0)]),
+            (with_key(Scheme { height: 9, ..ONE_CHAIN }, VALIDATOR), participants, vec![Leaf::top(0)]),
             (fixture.clone(), participants, vec![Leaf::bottom(0)]),
             (fixture.clone(), participants, vec![Leaf::top(0), Leaf::top(1)]),
             (fixture.clone(), participants, vec![Leaf::top(1), Leaf::top(0)]),

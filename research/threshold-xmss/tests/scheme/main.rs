@@ -3,6 +3,7 @@
 #[path = "../../examples/cluster/cluster.rs"]
 #[allow(dead_code, reason = "the example and the benchmark read the other figures")]
 mod cluster;
+mod model;
 #[path = "../../examples/cluster/network.rs"]
 #[allow(dead_code, reason = "the example and the benchmark read the other figures")]
 mod network;

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use fastrand::Rng;
 
+use crate::tests::eavesdropper::Eavesdropper;
 use crate::tests::fixture::Fixture;
 use crate::tests::joint::{ONE_CHAIN, leaves_of, round_of};
 use crate::tests::keepers::reseal;
+use crate::tests::liar::lie;
 use crate::{Envelope, Error, Joint, OperatorSet, StoredLeaf, Subject, Tree};
 
 /// No run needs this many deliveries.
@@ -23,6 +25,10 @@ enum Trouble {
         liar: usize,
         round: usize,
     },
+    /// The liar lies in any field of any message.
+    AnyLie {
+        liar: usize,
+    },
     None,
 }
 
@@ -32,11 +38,12 @@ struct Making {
     fixture: Fixture,
     participants: OperatorSet,
     dealt: Vec<StoredLeaf>,
+    eavesdropper: Eavesdropper,
     /// The tag of each envelope in all attempts, by sender, recipient and subject.
     tags: BTreeMap<(usize, usize, Subject), [u8; 32]>,
 }
 
-/// Makes a leaf in three attempts: one ends in a crash, one in a lie, and the last succeeds.
+/// Makes a leaf in several attempts: one ends in a crash, others end in lies, and one succeeds.
 pub(super) fn run(operators: usize, seed: u64) {
     let mut random = Rng::with_seed(seed);
     let fixture = Fixture::new(ONE_CHAIN, operators, seed);
@@ -52,12 +59,16 @@ pub(super) fn run(operators: usize, seed: u64) {
         name: format!("{operators} operators, seed {seed}"),
         random,
         dealt: fixture.deal(Tree::Bottom(1), 1),
+        eavesdropper: Eavesdropper::new(&fixture, liar),
         fixture,
         participants,
         tags: BTreeMap::new(),
     };
     for trouble in troubles {
         making.attempt(trouble);
+    }
+    for _ in 0..10 {
+        making.attempt(Trouble::AnyLie { liar });
     }
 }
 
@@ -81,6 +92,8 @@ impl Making {
             }
             let mut envelope = in_flight.swap_remove(self.random.usize(..in_flight.len()));
             self.assert_equals_earlier_attempts(&envelope);
+            assert_eq!(self.eavesdropper.observe(&envelope), Ok(()), "{}", self.name);
+            let true_sender = envelope.sender;
             if self.random.u8(..20) == 0 {
                 continue;
             }
@@ -89,9 +102,13 @@ impl Making {
                 Trouble::Lie { liar, round } if envelope.sender == liar && round_of(&envelope) >= round => {
                     envelope = self.change_one_bit(envelope);
                 }
+                Trouble::AnyLie { liar } if envelope.sender == liar && self.random.bool() => {
+                    envelope = lie(&mut self.random, &self.fixture, &envelope);
+                }
                 _ => {}
             }
-            match joints.get_mut(&envelope.recipient).expect("a participant").receive(&envelope) {
+            let Some(joint) = joints.get_mut(&envelope.recipient) else { continue };
+            match joint.receive(&envelope) {
                 Ok(progress) => {
                     in_flight.extend(progress.envelopes);
                     if let Some(stock) = progress.stock {
@@ -99,6 +116,7 @@ impl Making {
                         finished = finished.with(envelope.recipient);
                     }
                 }
+                Err(Error::NotAuthentic) if envelope.sender != true_sender => {}
                 Err(error) => return self.assert_blames_the_liar(trouble, error),
             }
             if finished == self.participants {
@@ -127,11 +145,14 @@ impl Making {
     }
 
     fn assert_blames_the_liar(&self, trouble: Trouble, error: Error) {
-        let (Trouble::Lie { liar, round: first_lie }, Error::Mismatch { round, suspects }) = (trouble, error)
-        else {
-            panic!("{}: {error}", self.name);
+        let is_right = match (trouble, error) {
+            (Trouble::Lie { liar, round: first_lie }, Error::Mismatch { round, suspects }) => {
+                suspects.contains(liar) && round == first_lie
+            }
+            (Trouble::AnyLie { liar }, Error::Mismatch { suspects, .. }) => suspects.contains(liar),
+            (Trouble::AnyLie { liar }, Error::Malformed { sender }) => sender == liar,
+            _ => false,
         };
-        assert!(suspects.contains(liar), "{}: {error}", self.name);
-        assert_eq!(round, first_lie, "{}", self.name);
+        assert!(is_right, "{}: {error}", self.name);
     }
 }

@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use fastrand::Rng;
 
 use crate::ledger::Floors;
+use crate::tests::eavesdropper::{Eavesdropper, Leak};
 use crate::tests::fixture::{Fixture, SMALL};
 use crate::tests::keepers::reseal;
+use crate::tests::liar::lie;
 use crate::tests::replacement::carry_over;
 use crate::{
     Age, Envelope, Error, Input, Keeper, Leaf, Ledger, Opened, Output, SparseTree, StoredLeaf, Subject, Tree,
@@ -29,6 +31,7 @@ pub(super) enum Violation {
     LiarNotNamed,
     ForgeryAccepted,
     NoSignatureInTheCalm,
+    Leak(Leak),
 }
 
 /// A crash during the write with this number, counted over all keepers.
@@ -56,7 +59,7 @@ pub(super) struct Counts {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Honest,
-    /// Votes for everything, sends wrong terms, and reports no floors. It runs one machine for each generation.
+    /// Votes for everything, lies in any field, and reports no floors. It runs one machine for each generation.
     Liar,
     Restorer,
     Dead,
@@ -85,6 +88,8 @@ pub(super) struct World {
     crash: Option<Crash>,
     /// The secrets and the stock of each generation.
     generations: Vec<(Fixture, Vec<StoredLeaf>)>,
+    /// A faulty operator of each generation.
+    eavesdroppers: Vec<Eavesdropper>,
     top_tree: SparseTree,
     bottom_tree: SparseTree,
     /// For each contested leaf, two requests that conflict.
@@ -132,6 +137,7 @@ impl World {
             top_tree: fixture.sparse_tree(Tree::Top, &top),
             bottom_tree: fixture.sparse_tree(Tree::Bottom(1), &bottom),
             generations: vec![(fixture, [top, bottom].concat())],
+            eavesdroppers: Vec::new(),
             requests,
             machines: Vec::new(),
             in_flight: Vec::new(),
@@ -148,6 +154,10 @@ impl World {
         }
         if operators < 7 {
             world.prepare_replacement(&roles);
+        }
+        let faulty = roles.iter().position(|role| *role != Role::Honest).expect("a faulty operator");
+        for (fixture, _) in &world.generations {
+            world.eavesdroppers.push(Eavesdropper::new(fixture, faulty));
         }
         world
     }
@@ -259,7 +269,7 @@ impl World {
         if role == Role::Liar && generation == 1 {
             for peer in secrets.peers().iter() {
                 let envelope = Envelope::seal(
-                    &secrets,
+                    &secrets.channel_keys,
                     &next.hasher,
                     peer,
                     Subject::Report,
@@ -313,6 +323,16 @@ impl World {
                 _ => {}
             }
         }
+        self.hand_to_recipient(generation, &envelope, is_forged)
+    }
+
+    /// Gives the envelope to the machines of both generations that have the recipient's index.
+    fn hand_to_recipient(
+        &mut self,
+        generation: usize,
+        envelope: &Envelope,
+        is_forged: bool,
+    ) -> Result<(), Violation> {
         for machine in 0..self.machines.len() {
             if self.machines[machine].operator != envelope.recipient {
                 continue;
@@ -358,6 +378,7 @@ impl World {
                     self.give(machine, input.clone())?;
                 }
                 Output::Refused(_) => self.counts.refusals += 1,
+                Output::Ignored(_) if self.is_from_a_liar(machine, &input) => {}
                 Output::Ignored(error) => panic!("a keeper has ignored a proper input: {error}"),
                 Output::Switched => {}
             }
@@ -370,12 +391,17 @@ impl World {
         if role == Role::Honest {
             self.check_sent(machine, &envelope.subject)?;
         }
-        if role == Role::Liar && (self.is_calm || self.random.u8(..4) == 0) {
-            // All liars change terms in the same way, so their copies agree.
-            envelope = reseal(&self.generations[generation].0, &envelope, |terms| {
-                terms.iter_mut().for_each(|byte| *byte ^= 1)
-            });
+        self.eavesdroppers[generation].observe(&envelope).map_err(Violation::Leak)?;
+        let fixture = &self.generations[generation].0;
+        let true_sender = envelope.sender;
+        if role == Role::Liar && self.is_calm {
+            envelope = reseal(fixture, &envelope, |terms| terms.iter_mut().for_each(|byte| *byte ^= 1));
+        } else if role == Role::Liar && self.random.u8(..3) == 0 {
+            envelope = lie(&mut self.random, fixture, &envelope);
             self.counts.lies += 1;
+        }
+        if envelope.sender != true_sender {
+            return self.hand_to_recipient(generation, &envelope, true);
         }
         self.in_flight.push(InFlight { generation, envelope });
         Ok(())
@@ -419,6 +445,11 @@ impl World {
             .iter()
             .filter(|machine| machine.role == Role::Liar && machine.generation == generation);
         liars.map(|machine| machine.operator).collect()
+    }
+
+    fn is_from_a_liar(&self, machine: usize, input: &Input) -> bool {
+        let Input::Receive(envelope) = input else { return false };
+        self.liars(self.machines[machine].generation).contains(&envelope.sender)
     }
 
     fn check_accusation(&mut self, machine: usize, accused: usize, leaf: Leaf) -> Result<(), Violation> {
