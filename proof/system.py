@@ -455,7 +455,7 @@ def see_peers_attest(w: World, s: State, n: Term, q: Term, e: Term) -> Step:
         w.every(attests),
         w.rule("attesting threshold", w.is_threshold(q)),
         w.rule("verified shares", w.group_lock(q) == w.lock_of(n)),  # `Engine::sample_share`.
-        w.rule("recent votes", e + 1 >= w.epoch(s.now)),  # `Engine::peer_partials`.
+        w.rule("recent votes", e + 1 >= w.epoch(s.now)),  # `Engine::handle_peer_partials`.
     ], replace(s, waits=put(s.waits, (n,), False))
 
 

@@ -118,7 +118,7 @@ impl OwnView {
 }
 
 impl Agreement {
-    /// `doublings` are those of patience that earlier instances have needed.
+    /// `doublings` are those of the round timeout that earlier instances have needed.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
@@ -160,7 +160,7 @@ impl Agreement {
     }
 
     /// Makes the round the current one.
-    pub(crate) fn enter(&mut self, round: Round, cause: Cause, now: Time) {
+    pub(crate) fn enter_round(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
         self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
         if cause == Cause::Proposal {
@@ -200,10 +200,11 @@ impl Agreement {
 
     /// Notes what the message shows of its sender's round, and who supports which value in it and in its justification. True
     /// if a value may now be judged by weaker rules than before.
-    pub(crate) fn take_note(&mut self, message: &Message, now: Time) -> bool {
+    pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
-        self.values.note_supporters(message) || is_new_turn
+        let has_new_support = self.values.note_supporters(message);
+        has_new_support || is_new_turn
     }
 
     /// Whether the value is judged by the weaker rules, which tolerate honest differences between beacon nodes.
@@ -220,10 +221,13 @@ impl Agreement {
 
     /// Until when the strict rules hold however many rounds are skipped: the earliest time at which the timer alone could end them.
     fn strict_until(&self) -> Option<Time> {
+        if !self.may_skip {
+            return None;
+        }
         let timer = self.config.timer;
         let round_began = self.own.votes_since.map(|(_, since)| since.plus_ms(-i64::from(timer.round_ms)));
         let delay_ns = round_began.map_or(0, |began| began.0.saturating_sub(timer.anchor.0).max(0));
-        self.may_skip.then(|| Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
+        Some(Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
     }
 
     /// Whether the value of the current proposal has arrived, and this node has not refused it.
@@ -282,13 +286,20 @@ impl Agreement {
 
     /// The value, if it is one of those to check again.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
-        self.values.get_open(hash).filter(|_| self.decided.is_none())
+        if self.decided.is_some() {
+            return None;
+        }
+        self.values.get_open(hash)
     }
 
     /// Stores the local beacon node's value if votes have named its hash and no peer has delivered it. True if the value was stored.
     pub(crate) fn supply_own_value(&mut self) -> bool {
-        let same = self.own.value.as_ref().filter(|own| self.values.is_missing(&own.hash));
-        same.cloned().map(|own| self.values.hold(own)).is_some()
+        let Some(own) = &self.own.value else { return false };
+        if !self.values.is_missing(&own.hash) {
+            return false;
+        }
+        self.values.hold(own.clone());
+        true
     }
 
     /// Notes that a request to the local beacon node has ended. A value that was expected from it is now requested from peers, if it is
@@ -315,7 +326,9 @@ impl Agreement {
 
     /// Moves the planned request to now, because the beacon node has news.
     pub(crate) fn ask_now(&mut self, now: Time) {
-        self.own.ask_at = self.own.ask_at.map(|_| now);
+        if self.own.ask_at.is_some() {
+            self.own.ask_at = Some(now);
+        }
         self.own.pause_ms = 0;
     }
 }

@@ -60,7 +60,7 @@ impl Heads {
     /// Whether a beacon node has verified the block. `None` if none has it as its head, or has announced it as optimistic.
     pub(crate) fn verdict(&self, block: Root) -> Option<bool> {
         let is_verified = self.is_verified(block);
-        (is_verified || self.unverified.contains(&block)).then_some(is_verified)
+        if is_verified || self.unverified.contains(&block) { Some(is_verified) } else { None }
     }
 
     /// The announcement of the block, if some beacon node has it as its head.
@@ -103,10 +103,10 @@ pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Ro
 /// The block to make a value of, and the whole block for [`FetchInfo::whole_block`](crate::FetchInfo::whole_block) if that one is blinded
 /// here. `blind` comes from [`Fetch::Block`](crate::Fetch::Block).
 pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<Arc<Proposal>>) {
-    match blind.then(|| built.blind()).flatten() {
-        Some(blinded) => (Arc::new(blinded), Some(Arc::new(built))),
-        None => (Arc::new(built), None),
+    if blind && let Some(blinded) = built.blind() {
+        return (Arc::new(blinded), Some(Arc::new(built)));
     }
+    (Arc::new(built), None)
 }
 
 /// Whether this node may propose the data of a payload attestation.

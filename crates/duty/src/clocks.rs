@@ -122,8 +122,11 @@ impl Clocks {
     /// Takes a measurement of a peer's clock.
     pub(crate) fn set_sample(&mut self, peer: PeerIndex, sample: ClockSample) {
         let distance_ns = sample.ahead_ns.unsigned_abs().saturating_add(sample.doubt_ns.unsigned_abs());
-        let is_for_wall_time = (self.apart > 0)
-            .then(|| sample.ahead_of_wall_ns().unsigned_abs() < sample.ahead_ns.unsigned_abs());
+        let is_for_wall_time = if self.apart > 0 {
+            Some(sample.ahead_of_wall_ns().unsigned_abs() < sample.ahead_ns.unsigned_abs())
+        } else {
+            None
+        };
         self.peers.insert(
             peer,
             PeerClock { distance_ns: Some(distance_ns), sample: Some(sample), is_for_wall_time },
@@ -187,7 +190,8 @@ impl Clocks {
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
         let is_far = |offset_ns: i64| offset_ns.saturating_abs() > WARNING_NS;
         let contradicts = |offset: &i64| is_far(*offset) || is_far(offset.saturating_add(self.wall_ahead_ns));
-        let (measured, against) = (offsets().count(), offsets().filter(contradicts).count());
+        let measured = offsets().count();
+        let against = offsets().filter(contradicts).count();
         measured >= needed.max(1) && 2 * against > measured
     }
 
@@ -219,7 +223,9 @@ impl Clocks {
     fn begin_gap(&mut self, gap: Gap) {
         self.gap = gap;
         self.apart = 0;
-        self.peers.values_mut().for_each(|clock| clock.is_for_wall_time = None);
+        for clock in self.peers.values_mut() {
+            clock.is_for_wall_time = None;
+        }
     }
 
     /// To the engine, a clock that jumps forward looks like a process that was suspended.

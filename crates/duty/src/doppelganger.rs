@@ -62,8 +62,11 @@ pub enum DoppelgangerEnd {
 impl DoppelgangerCheck {
     /// The check of a node that starts now, unless `epochs` is zero. Only whole epochs after the start count.
     pub fn begin(epochs: u64, now: Time, window: &Window) -> Option<DoppelgangerCheck> {
+        if epochs == 0 {
+            return None;
+        }
         let current = window.spec().epoch_of(window.slot_at(now));
-        (epochs > 0).then(|| DoppelgangerCheck {
+        Some(DoppelgangerCheck {
             needed_epochs: epochs,
             quiet_epochs: 0,
             next: Epoch(current.0.saturating_add(1)),
@@ -82,8 +85,11 @@ impl DoppelgangerCheck {
     pub fn take_due(&mut self, now: Time, window: &Window) -> Option<Epoch> {
         let following = window.spec().first_slot(Epoch(self.next.0.saturating_add(1)));
         let is_due = !self.is_requested && now >= window.slot_start(Slot(following.0.saturating_add(1)));
-        self.is_requested |= is_due;
-        is_due.then_some(self.next)
+        if !is_due {
+            return None;
+        }
+        self.is_requested = true;
+        Some(self.next)
     }
 
     /// Whether the liveness of this epoch has been requested and not reported yet.
@@ -96,7 +102,8 @@ impl DoppelgangerCheck {
     pub fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
         self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
         self.found.extend(live.into_iter().flatten());
-        (self.next, self.is_requested) = (Epoch(self.next.0.saturating_add(1)), false);
+        self.next = Epoch(self.next.0.saturating_add(1));
+        self.is_requested = false;
         self.quiet_epochs >= self.needed_epochs
     }
 

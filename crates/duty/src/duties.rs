@@ -112,7 +112,8 @@ impl Duties {
 
     /// Has the timers of all duties looked at again.
     pub(crate) fn forget_cached_times(&mut self) {
-        (self.waiting, self.quiet_until) = (self.all.keys().copied().collect(), None);
+        self.waiting = self.all.keys().copied().collect();
+        self.quiet_until = None;
     }
 
     /// Whether no timer of any duty is due at `now`.

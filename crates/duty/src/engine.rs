@@ -143,7 +143,7 @@ pub struct Engine {
     beacon: beacon_nodes::BeaconWatch,
     clocks: Clocks,
     doppelganger: Option<DoppelgangerCheck>,
-    /// The slot in which that check has ended, and the reason for which it held signatures back.
+    /// The slot in which the doppelganger check ended, and the reason for which it held signatures back.
     doppelganger_ended: Option<(Slot, Reason)>,
     brake: Brake,
     /// See [`Input::SharesContradicted`].
@@ -155,7 +155,7 @@ pub struct Engine {
     presence: Presence,
     announced: statuses::Announced,
     leader_shares: LeaderShares,
-    /// For each kind of duty: how often patience had to double lately.
+    /// For each kind of duty: how often the round timeout had to double lately.
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
@@ -197,8 +197,8 @@ enum SubmittedItem {
         key: GroupKey,
         signing_root: Root,
         partial: Partial,
-        /// A selection proof inside that is not known to be the complete one.
-        proof: Option<Box<submit::SelectionInside>>,
+        /// The selection proof of an aggregate or a contribution, unless it is known to be the complete proof.
+        proof: Option<Box<submit::EmbeddedProof>>,
     },
 }
 
@@ -264,70 +264,69 @@ impl Engine {
         self.now = self.now.max(now);
         match input {
             Input::Tick => {}
-            Input::Leave => self.leave(out),
+            Input::Leave => self.begin_leaving(out),
             Input::FeeRecipients(mut changed) => {
                 changed.retain(|key, _| self.is_ours(key));
                 self.config.validators.extend(changed);
             }
             Input::Builders(builders) => self.config.builders = builders,
             Input::TakesBuilders(takes_builders) => self.config.takes_builders = takes_builders,
-            Input::Slashed(slashed) => self.slashings_seen(slashed, out),
-            Input::Brake(stored) => self.brake_read(stored, out),
+            Input::Slashed(slashed) => self.handle_seen_slashings(slashed, out),
+            Input::Brake(stored) => self.handle_stored_brake(stored, out),
             Input::SharesContradicted(are_contradicted) => {
                 self.set_shares_contradicted(are_contradicted, out)
             }
             Input::DoubtedPeers(peers) => self.doubt_peers(peers),
-            Input::Resolved(duties) => self.resolved(duties, out),
+            Input::Resolved(duties) => self.handle_epoch_duties(duties, out),
             Input::ResolveFailed(epoch) => self.schedule.note_lack(&self.window, self.now, epoch, true),
-            Input::Head { source, head } => self.head_announced(source, head, out),
-            Input::SyncStatus { source, status } => self.sync_status(source, status),
+            Input::Head { source, head } => self.handle_head_event(source, head, out),
+            Input::SyncStatus { source, status } => self.handle_sync_status(source, status),
             Input::Clients { source, clients } => self.beacon.local.note_clients(source, clients),
-            Input::Surveyed { source, slot, data } => self.surveyed(source, slot, data, out),
-            Input::Fetched { duty, value, info } => self.fetched(duty, value, info, out),
-            Input::Liveness { epoch, live } => self.liveness(epoch, live, out),
-            Input::Priorities { slot, value } => self.priorities_exchanged(slot, value, out),
-            Input::FetchFailed { duty, source } => self.fetch_ended(duty, source, None, out),
+            Input::Surveyed { source, slot, data } => {
+                self.handle_checkpoints_response(source, slot, data, out)
+            }
+            Input::Fetched { duty, value, info } => self.handle_fetched_value(duty, value, info, out),
+            Input::Liveness { epoch, live } => self.handle_liveness(epoch, live, out),
+            Input::Priorities { slot, value } => self.handle_exchanged_priorities(slot, value, out),
+            Input::FetchFailed { duty, source } => self.finish_fetch(duty, source, None, out),
             Input::HeadPayload { duty, payload } => self.note_head_payload(duty, payload, out),
             Input::BlockChecked { duty, block, status, position, .. } => {
-                self.block_checked(duty, block, (status, position), out)
+                self.handle_block_check(duty, block, status, position, out)
             }
-            Input::Published { duty, seats, accepted } => self.published(duty, &seats, accepted, out),
+            Input::Published { duty, seats, accepted } => {
+                self.handle_publication_result(duty, &seats, accepted, out)
+            }
             Input::Consensus { from, message } => {
                 self.presence.note_activity(from, self.now);
-                self.consensus(from, message, out);
+                self.handle_consensus_message(from, message, out);
             }
-            Input::Message { from, message } => self.peer_message(from, message, out),
+            Input::Message { from, message } => self.handle_peer_message(from, message, out),
             Input::Partials { from, set } => {
                 self.presence.note_activity(from, self.now);
                 self.note_signing_peer(from, set.duty, out);
-                self.peer_partials(from, set, out);
+                self.handle_peer_partials(from, set, out);
             }
-            Input::Connected(peer) => self.peer_connected(peer, out),
-            Input::Disconnected(peer) => {
-                self.connected.remove(&peer);
-                self.rollback.trust.note_disconnect(peer);
-                self.clocks.forget(peer);
-                self.beacon.cluster.disconnect(peer);
-                self.presence.disconnect(peer, self.now);
-                self.presence_changed(out);
-            }
+            Input::Connected(peer) => self.handle_peer_connected(peer, out),
+            Input::Disconnected(peer) => self.handle_peer_disconnected(peer, out),
             Input::PeerClock { peer, sample } => self.clocks.set_sample(peer, sample),
-            Input::WallTime { ahead_ns } => self.wall_time(ahead_ns, out),
+            Input::WallTime { ahead_ns } => self.handle_wall_time(ahead_ns, out),
             Input::PeerInfo { peer, reads_plural_contributions } => {
                 self.plural_readers.insert(peer, reads_plural_contributions);
             }
-            Input::Ask { request, question } => self.ask(request, question, out),
-            Input::Submit { request, submission } => self.submit(request, submission, out),
-            Input::Consulted { duty, value, refused } => self.consulted(duty, value, &refused, out),
+            Input::Ask { request, question } => self.serve_request(request, question, out),
+            Input::Submit { request, submission } => self.handle_submission(request, submission, out),
+            Input::Consulted { duty, value, refused } => {
+                self.handle_ledger_verdict(duty, value, &refused, out)
+            }
             Input::Permitted { duty, permit } => self.handle_permit_response(duty, permit, out),
-            Input::Verified { job, good } => self.verified(job, &good, out),
-            Input::Combined { job, outcomes } => self.combined(job, outcomes, out),
-            Input::WatermarkQuery { from, id, query } => self.watermark_query(from, id, &query, out),
-            Input::WatermarkReply { from, reply } => self.watermark_reply(from, reply, out),
-            Input::WatermarksUnsupported(peer) => self.watermarks_unsupported(peer),
-            Input::FastForwarded(behind) => self.fast_forwarded(behind, out),
+            Input::Verified { job, good } => self.handle_verification(job, &good, out),
+            Input::Combined { job, outcomes } => self.handle_combinations(job, outcomes, out),
+            Input::WatermarkQuery { from, id, query } => self.handle_watermark_query(from, id, &query, out),
+            Input::WatermarkReply { from, reply } => self.handle_watermark_reply(from, reply, out),
+            Input::WatermarksUnsupported(peer) => self.handle_unsupported_watermarks(peer),
+            Input::FastForwarded(behind) => self.handle_raised_floors(behind, out),
         }
-        self.advance(out);
+        self.run_due_work(out);
     }
 
     /// Drops what the engine remembers only to save work: which duties wait, and until when nothing is due. That must change no output and
@@ -350,7 +349,10 @@ impl Engine {
                 }
                 _ => None,
             };
-            (!keys.is_empty()).then_some(OpenDuty { duty: *duty, keys, decided_block })
+            if keys.is_empty() {
+                return None;
+            }
+            Some(OpenDuty { duty: *duty, keys, decided_block })
         };
         self.duties.iter().filter_map(open).collect()
     }
@@ -370,7 +372,7 @@ impl Engine {
         self.clocks.is_contradicted(qbft::quorum(self.config.peers) - 1)
     }
 
-    fn wall_time(&mut self, ahead_ns: i64, out: &mut Vec<Output>) {
+    fn handle_wall_time(&mut self, ahead_ns: i64, out: &mut Vec<Output>) {
         match self.clocks.compare_wall_time(ahead_ns, qbft::faults(self.config.peers), &self.window) {
             ClockAction::Nothing => {}
             ClockAction::MeasurePeers => out.push(Output::MeasureClocks),
@@ -394,16 +396,18 @@ impl Engine {
             ..Progress::default()
         };
         let reason = miss_cause(duty, None, self.duties.get(&duty), progress).reason;
-        self.refuse_held(duty, reason, out);
+        self.refuse_held_requests(duty, reason, out);
     }
 
     /// Ends all requests held for the duty.
-    fn refuse_held(&mut self, duty: Duty, why: Reason, out: &mut Vec<Output>) {
-        self.duties.release(duty).into_iter().for_each(|(request, _)| refuse(request, why, out));
+    fn refuse_held_requests(&mut self, duty: Duty, why: Reason, out: &mut Vec<Output>) {
+        for (request, _) in self.duties.release(duty) {
+            refuse(request, why, out);
+        }
     }
 
     /// Holds a request until its duty is decided, or until it has waited long enough.
-    fn hold(&mut self, duty: Duty, request: RequestId, question: Question, out: &mut Vec<Output>) {
+    fn hold_request(&mut self, duty: Duty, request: RequestId, question: Question, out: &mut Vec<Output>) {
         if !self.duties.hold(duty, request, question) {
             refuse(request, Reason::TooManyRequests, out);
         }
@@ -412,17 +416,22 @@ impl Engine {
     /// Drops the state of everything that is over. No other place drops any.
     fn sweep(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
-        let is_expected = |(duty, state): (&Duty, &DutyState)| (state.expected().len() > 0).then_some(*duty);
-        let mut over: Vec<Duty> = self.duties.iter().filter_map(is_expected).collect();
-        over.retain(|duty| now >= self.window.reported_at(*duty));
-        for duty in over {
+        let mut to_report = Vec::new();
+        for (duty, state) in self.duties.iter() {
+            if state.expected().len() > 0 && now >= self.window.reported_at(*duty) {
+                to_report.push(*duty);
+            }
+        }
+        for duty in to_report {
             self.report_missed(duty, out);
         }
         self.abandon_jobs(out);
         self.sweep_rollback_check(out);
-        let mut undecided = self.duties.waiting(DutyState::is_agreeing);
-        undecided.retain(|duty| now >= self.window.deadline(*duty));
-        out.extend(undecided.into_iter().map(|duty| Output::Notice(Notice::Undecided(duty))));
+        for duty in self.duties.waiting(DutyState::is_agreeing) {
+            if now >= self.window.deadline(duty) {
+                out.push(Output::Notice(Notice::Undecided(duty)));
+            }
+        }
         self.duties.sweep(now, &self.window);
         self.schedule.evict(&self.window, now);
     }
@@ -437,7 +446,7 @@ impl Engine {
                 Some((_, Job::Randao { request, .. } | Job::Selections { request, .. })) => {
                     refuse(request, Reason::Expired, out);
                 }
-                Some((_, Job::Combine { duty, seats, .. })) => self.combine_again(duty, &seats, out),
+                Some((_, Job::Combine { duty, seats, .. })) => self.combine_partials_again(duty, &seats, out),
                 Some((_, Job::Proofs(_) | Job::Share { .. })) | None => {}
             }
         }
@@ -469,7 +478,7 @@ impl Engine {
         self.window.deadline(duty)
     }
 
-    fn new_job(&mut self, job: Job) -> JobId {
+    fn register_job(&mut self, job: Job) -> JobId {
         let id = JobId(self.next_job);
         self.next_job += 1;
         self.jobs.insert(id, (self.window.slot_at(self.now), job));
@@ -501,7 +510,8 @@ impl Engine {
     fn agreement(&mut self, duty: Duty) -> &mut Agreement {
         let Engine { duties, config, window, began, first_connected, rollback, doublings, .. } = self;
         duties.state(duty).agreement.get_or_insert_with(|| {
-            // A restarted node has forgotten its votes, and a duplicate node may be voting. Both join as observers.
+            // A restarted node has forgotten its votes, and a second process of this node may be voting. In both cases a vote could
+            // be an equivocation, so the node only observes the instance.
             let observes_until = rollback::observes_until(config.peers, *began, *first_connected, window);
             let is_too_late = window.slot_start(duty.slot) <= observes_until;
             let is_observer = is_too_late || rollback.own_duplicates.forbids_signing();
@@ -516,14 +526,14 @@ impl Engine {
     ///
     /// A seat may have done the duty already: a node that has just started publishes what its peers' partial signatures complete, even
     /// before it knows its duties.
-    fn expect(&mut self, duty: Duty, seats: Vec<Seat>, out: &mut Vec<Output>) {
+    fn expect_seats(&mut self, duty: Duty, seats: Vec<Seat>, out: &mut Vec<Output>) {
         for seat in seats {
             let state = self.duties.state(duty);
             if state.expect(seat) {
                 out.push(Output::Notice(Notice::Expected { duty, key: seat.key }));
             }
             if state.signatures.is_published(&seat) {
-                self.done(duty, seat, out);
+                self.mark_done(duty, seat, out);
             }
         }
     }

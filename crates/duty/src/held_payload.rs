@@ -35,11 +35,10 @@ impl WholeBlocks {
 
     /// The decided block with its payload, if that is here. This node's own copy comes first, because envelopes travel without blobs.
     pub(crate) fn whole_of<'a>(&'a self, decided: &'a Arc<Proposal>) -> Option<&'a Arc<Proposal>> {
-        match decided.is_payload_held() {
-            true => {
-                self.own.iter().chain(self.of_peers.values()).find(|whole| decided.is_blinded_form_of(whole))
-            }
-            false => Some(decided),
+        if decided.is_payload_held() {
+            self.own.iter().chain(self.of_peers.values()).find(|whole| decided.is_blinded_form_of(whole))
+        } else {
+            Some(decided)
         }
     }
 }

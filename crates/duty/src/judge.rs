@@ -43,7 +43,7 @@ pub(crate) fn decision(
     match (duty.kind, content) {
         (DutyKind::Attester, Content::Attester(set)) => {
             let first = set.values().next().ok_or(Reason::WrongKindOfValue)?;
-            intrinsic(set, &first.data, duty.slot, spec)?;
+            check_without_chain(set, &first.data, duty.slot, spec)?;
             let is_ours = set.keys().any(|key| validators.contains_key(key));
             if is_ours { Ok(()) } else { Err(Reason::ForeignValidator) }
         }
@@ -95,11 +95,11 @@ pub(crate) struct AttesterView<'a> {
 /// Judges attestation data for a slot.
 pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterView<'_>) -> Judgement {
     let Some(first) = set.values().next() else { return Judgement::Refuse(Reason::WrongKindOfValue) };
-    if let Err(reason) = intrinsic(set, &first.data, view.slot, view.spec) {
+    if let Err(reason) = check_without_chain(set, &first.data, view.slot, view.spec) {
         return Judgement::Refuse(reason);
     }
     let Some(on_duty) = view.on_duty else { return Judgement::Wait(Reason::DutiesUnknown) };
-    if let Err(reason) = membership(set, on_duty, view.is_late) {
+    if let Err(reason) = check_membership(set, on_duty, view.is_late) {
         return Judgement::Refuse(reason);
     }
     match view.own {
@@ -156,7 +156,7 @@ fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_
 }
 
 /// The checks of attestation data that do not depend on the state of the chain.
-fn intrinsic(
+fn check_without_chain(
     set: &BTreeMap<GroupKey, AttesterDatum>,
     data: &AttestationData,
     slot: Slot,
@@ -177,7 +177,7 @@ fn intrinsic(
     Ok(())
 }
 
-fn membership(
+fn check_membership(
     set: &BTreeMap<GroupKey, AttesterDatum>,
     on_duty: &BTreeMap<GroupKey, AttesterDuty>,
     may_omit: bool,

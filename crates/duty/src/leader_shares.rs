@@ -39,7 +39,7 @@ impl LeaderShares {
         let turns = self.0.iter().filter(|(turn, _)| *turn == leader).count();
         let led = self.0.iter().filter(|(_, led_by)| *led_by == leader).count();
         let is_skewed = turn != leader && led >= turns + LEAST_EXCESS.max(turns.div_ceil(2));
-        is_skewed.then_some(LeaderShare { leader, led, turns, blocks: self.0.len() })
+        if is_skewed { Some(LeaderShare { leader, led, turns, blocks: self.0.len() }) } else { None }
     }
 }
 

@@ -195,8 +195,10 @@ impl PartialSignatures {
     /// Keeps of each published seat only its signature, and who has signed which root. For attestations that are not sent again.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|seat, gathered| {
-            let is_plain = gathered.is_published && gathered.culprits.is_empty();
-            let signature = gathered.complete.as_ref().filter(|_| is_plain)?.signature;
+            if !gathered.is_published || !gathered.culprits.is_empty() {
+                return None;
+            }
+            let signature = gathered.complete.as_ref()?.signature;
             let signers = gathered.partials.iter().map(|stored| (stored.share, gathered.message(stored).0));
             Some(Settled { seat, signature, signers: Some(signers.collect()) })
         });

@@ -40,7 +40,8 @@ impl PermitStatus {
         let again = now.plus_ms(RETRY_MS);
         match permit {
             Err(refusal) => {
-                PermitStatus::Unavailable { ask_at: (again < answer_by).then_some(again), refusal }
+                let ask_at = if again < answer_by { Some(again) } else { None };
+                PermitStatus::Unavailable { ask_at, refusal }
             }
             Ok(permit) => PermitStatus::Granted {
                 roots: permit.granted().iter().map(|item| (item.key, item.signing_root)).collect(),

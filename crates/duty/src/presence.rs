@@ -12,13 +12,13 @@ pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
 /// A peer is absent once it has sent no status for this long, which allows one status to be missing.
 const SILENCE_MS: i64 = 2_500;
 
-/// The round trip that is assumed for a peer until it has been measured. It gives a first patience of a second.
+/// The round trip that is assumed for a peer until it has been measured. It gives a first round timeout of a second.
 const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 
 /// The longest round trip that counts.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// The patience for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
+/// The timeout for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// The median of so many round trips counts, so that one status which waited behind a block changes nothing.
@@ -79,12 +79,13 @@ impl Presence {
     pub(crate) fn disconnect(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.was_fast = peer.status.is_some() || (peer.was_fast && !peer.is_surely_old(now));
-            (peer.connected_at, peer.status) = (None, None);
+            peer.connected_at = None;
+            peer.status = None;
         }
     }
 
     /// Keeps a peer's status. True if that may change in which instances the peer is present, or which timer they have.
-    pub(crate) fn hear(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
+    pub(crate) fn note_status(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
             status.echo.map(|echo| now.0.saturating_sub(echo.0)).filter(|ns| *ns >= 0)
@@ -105,10 +106,12 @@ impl Presence {
     /// Notes that the peer has sent a vote or a signature. If it does so while it sends no statuses, it is old: its last status came from
     /// an earlier process, and was handled only after the new connection.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
-        if let Some(peer) =
-            self.peers.get_mut(&peer).filter(|peer| peer.status.is_some() && peer.status(now).is_none())
+        if let Some(peer) = self.peers.get_mut(&peer)
+            && peer.status.is_some()
+            && peer.status(now).is_none()
         {
-            (peer.status, peer.was_fast) = (None, false);
+            peer.status = None;
+            peer.was_fast = false;
         }
     }
 
@@ -133,10 +136,13 @@ impl Presence {
     /// status may be on its way. A vote can overtake that status.
     pub(crate) fn to_ask(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
-            let (place, is_silent) =
-                (senders.iter().position(|sender| sender == index), peer.status(now).is_none());
+            let place = senders.iter().position(|sender| sender == index);
+            let is_silent = peer.status(now).is_none();
             let may_answer = peer.connected_at.is_some() && (place.is_some() || !peer.is_surely_old(now));
-            (may_answer || !is_silent).then_some((place.unwrap_or(usize::MAX), is_silent, *index))
+            if is_silent && !may_answer {
+                return None;
+            }
+            Some((place.unwrap_or(usize::MAX), is_silent, *index))
         };
         let ranked: BTreeSet<_> = self.peers.iter().filter_map(rank).collect();
         ranked.into_iter().map(|(_, _, index)| index).collect()
@@ -194,8 +200,8 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// The patience for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
-    /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the patience above a second.
+    /// The timeout for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
+    /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the timeout above a second.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }
@@ -254,7 +260,7 @@ mod tests {
     fn hearing(peers: u8) -> Presence {
         let mut presence = Presence::new(4);
         (1..4).for_each(|peer| presence.connect(PeerIndex(peer), at(0)));
-        (1..=peers).for_each(|peer| _ = presence.hear(PeerIndex(peer), ready(), at(0)));
+        (1..=peers).for_each(|peer| _ = presence.note_status(PeerIndex(peer), ready(), at(0)));
         presence
     }
 
@@ -279,9 +285,9 @@ mod tests {
         ];
         for status in unready {
             let mut presence = hearing(3);
-            assert!(presence.hear(PEER, status.clone(), at(1)), "{status:?} is news");
+            assert!(presence.note_status(PEER, status.clone(), at(1)), "{status:?} is news");
             assert!(!presence.is_present(PEER, DUTY, at(1)), "{status:?}");
-            assert!(!presence.hear(PEER, status, at(2)), "it is known");
+            assert!(!presence.note_status(PEER, status, at(2)), "it is known");
         }
     }
 
@@ -307,7 +313,7 @@ mod tests {
         let round_timeout_ms = |round_trips: [i64; 3]| {
             let mut presence = hearing(3);
             for (peer, ms) in (1..).zip(round_trips) {
-                presence.hear(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
+                presence.note_status(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
             }
             [Presence::round_timeout_ns, Presence::block_round_timeout_ns, Presence::longest_round_ns]
                 .map(|round_timeout_ns| round_timeout_ns(&presence, at(0)) / 1_000_000)
@@ -321,7 +327,7 @@ mod tests {
     #[test]
     fn an_echo_leaves_out_the_time_for_which_the_status_was_held() {
         let mut presence = hearing(0);
-        presence.hear(PEER, PeerStatus { sent_at: at(70_000), ..ready() }, at(100));
+        presence.note_status(PEER, PeerStatus { sent_at: at(70_000), ..ready() }, at(100));
         assert_eq!(presence.echo(PEER, at(600)), Some(at(70_500)));
     }
 

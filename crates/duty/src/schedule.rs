@@ -66,8 +66,10 @@ impl Schedule {
     pub(crate) fn attesters(&self, window: &Window, slot: Slot) -> Option<&BTreeMap<GroupKey, AttesterDuty>> {
         static NOBODY: BTreeMap<GroupKey, AttesterDuty> = BTreeMap::new();
         let resolved = self.epochs.get(&window.spec().epoch_of(slot))?;
-        let is_known = !resolved.unknown.contains(&DutyKind::Attester);
-        is_known.then(|| resolved.attesters.get(&slot).unwrap_or(&NOBODY))
+        if resolved.unknown.contains(&DutyKind::Attester) {
+            return None;
+        }
+        Some(resolved.attesters.get(&slot).unwrap_or(&NOBODY))
     }
 
     /// The key of the validator of that index, if it attests in the slot.
@@ -83,7 +85,10 @@ impl Schedule {
     /// The cluster's validator that proposes in the slot, if one does and the epoch is resolved.
     pub(crate) fn proposer(&self, window: &Window, slot: Slot) -> Option<&ProposerSlot> {
         // Beacon nodes list a proposer for slot 0 too, but its block is the genesis.
-        let epoch = (slot.0 > 0).then(|| window.spec().epoch_of(slot))?;
+        if slot == Slot(0) {
+            return None;
+        }
+        let epoch = window.spec().epoch_of(slot);
         self.epochs.get(&epoch)?.proposers.get(&slot)
     }
 
@@ -108,8 +113,10 @@ impl Schedule {
     ) -> Option<&BTreeMap<GroupKey, ValidatorIndex>> {
         static NOBODY: BTreeMap<GroupKey, ValidatorIndex> = BTreeMap::new();
         let resolved = self.epochs.get(&window.spec().epoch_of(slot))?;
-        let is_known = !resolved.unknown.contains(&DutyKind::PayloadAttestation);
-        is_known.then(|| resolved.payload_committee.get(&slot).unwrap_or(&NOBODY))
+        if resolved.unknown.contains(&DutyKind::PayloadAttestation) {
+            return None;
+        }
+        Some(resolved.payload_committee.get(&slot).unwrap_or(&NOBODY))
     }
 
     /// The key of the cluster's validator of that index.
@@ -214,12 +221,12 @@ impl Schedule {
     /// Notes that the epoch's duties have just come from beacon nodes of which none is healthy. Every block up to the end of the epoch
     /// before the last one changes the shuffling, so a beacon node that lacks one of them names other validators than the chain.
     /// One that has stated no head is just starting, and may have lost its blocks.
-    pub(crate) fn note_ailing_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
+    pub(crate) fn note_unhealthy_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
         let is_old = |head: Slot| head.0.saturating_add(1) < seeded_before.0;
         let lacks_blocks =
             is_old(stated_head.unwrap_or(Slot(0))) || self.head.is_some_and(|head| is_old(head.slot));
-        if let Some(resolved) = self.epochs.get_mut(&epoch).filter(|_| lacks_blocks) {
+        if lacks_blocks && let Some(resolved) = self.epochs.get_mut(&epoch) {
             // The duties of the previous slot still begin.
             resolved.lagging_since.get_or_insert(Slot(resolved.resolved_in.0.saturating_sub(1)));
         }

@@ -112,7 +112,9 @@ impl Selections {
     /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
     pub(crate) fn completed(&mut self, complete: &[(Duty, Seat)]) -> Vec<(RequestId, Asked)> {
         for held in self.0.values_mut() {
-            complete.iter().for_each(|proof| _ = held.missing.remove(proof));
+            for proof in complete {
+                held.missing.remove(proof);
+            }
         }
         self.release(|held| held.missing.is_empty())
     }

@@ -34,7 +34,7 @@ pub(crate) struct DutyState {
     /// Why the permit was withheld until the validator client had stopped waiting, if it was requested after that.
     pub(crate) withheld_too_long: Option<Reason>,
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
-    pub(crate) is_decided_while_ailing: bool,
+    pub(crate) is_decided_while_unhealthy: bool,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
     /// When the duty's steps ended, to explain why the duty was missed.
@@ -118,8 +118,10 @@ impl DutyState {
 
     /// The decided value, unless this node refuses it.
     pub(crate) fn decision(&self) -> Option<&Content> {
-        let is_refused = matches!(self.permit(), Some(PermitStatus::Refused(_)));
-        self.agreement.as_deref().filter(|_| !is_refused).and_then(Agreement::decision)
+        if matches!(self.permit(), Some(PermitStatus::Refused(_))) {
+            return None;
+        }
+        self.agreement.as_deref()?.decision()
     }
 
     /// Whether the duty waits for a timer or for the ledger, or holds a request of the validator client.
@@ -146,13 +148,20 @@ impl DutyState {
 
     /// Gives the duty to this seat in place of the one that was expected and has not done it; false when there is no such seat.
     pub(crate) fn reassign(&mut self, seat: Seat) -> bool {
-        let former = self.expected.first_entry().filter(|former| !former.get());
-        former.map(|former| former.remove()).is_some() && self.expect(seat)
+        let Some(former) = self.expected.first_entry() else { return false };
+        let is_done = *former.get();
+        if is_done {
+            return false;
+        }
+        former.remove();
+        self.expect(seat)
     }
 
     /// Marks the duty of that seat as done; false when it was done or not expected.
-    pub(crate) fn done(&mut self, seat: &Seat) -> bool {
-        self.expected.get_mut(seat).is_some_and(|done| !std::mem::replace(done, true))
+    pub(crate) fn mark_done(&mut self, seat: &Seat) -> bool {
+        let Some(is_done) = self.expected.get_mut(seat) else { return false };
+        let was_done = std::mem::replace(is_done, true);
+        !was_done
     }
 
     /// The seats that were expected, and whether they are done.
@@ -161,7 +170,7 @@ impl DutyState {
     }
 
     /// Notes that a peer's partial signature came after the deadline, if the seat is expected.
-    pub(crate) fn came_late(&mut self, seat: Seat, peer: PeerIndex) {
+    pub(crate) fn note_late_partial(&mut self, seat: Seat, peer: PeerIndex) {
         if self.expected.contains_key(&seat) {
             self.late.insert((seat, peer));
         }

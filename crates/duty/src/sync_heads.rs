@@ -59,7 +59,11 @@ impl SyncHeads {
         let roots = || self.claims.values().map(|claim| claim.root);
         let best = roots().filter(may_sign).max_by_key(rank).unwrap_or(own);
         let is_settled = choice.unheard == 0 && roots().max_by_key(rank) == Some(best);
-        (self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment).then_some(best)
+        if self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment {
+            Some(best)
+        } else {
+            None
+        }
     }
 
     /// The block of that slot, if more than so many nodes name it.

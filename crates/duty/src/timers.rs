@@ -12,7 +12,7 @@ use crate::window::Window;
 pub(crate) enum Timer {
     /// The timer of the wire ends the round.
     Round,
-    /// Patience with the round runs out.
+    /// The round has taken so long that this node asks to skip it.
     Patience,
     /// Peers' signatures may show a decision whose COMMITs have not come.
     Follow,
@@ -49,6 +49,11 @@ impl Timer {
     const OTHERS: [Timer; 4] = [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::Answer];
 }
 
+/// Clears the timer if it is due, and returns whether it was.
+pub(crate) fn take_if_due(timer: &mut Option<Time>, now: Time) -> bool {
+    timer.take_if(|at| *at <= now).is_some()
+}
+
 impl DutyState {
     /// When the timer fires, if it runs.
     pub(crate) fn time_of(&self, timer: Timer, duty: Duty, window: &Window) -> Option<Time> {
@@ -66,14 +71,18 @@ impl DutyState {
             }
             Timer::AskAgain => undecided()?.own.ask_at,
             Timer::ValueRequest => {
-                agreement.filter(|_| self.is_agreeing() || self.lacks_decided_value())?.requests.deadline()
+                if !self.is_agreeing() && !self.lacks_decided_value() {
+                    return None;
+                }
+                agreement?.requests.deadline()
             }
             Timer::Step => self.planned.map(|(_, at)| at),
             Timer::PermitRetry => match self.permit()? {
                 PermitStatus::Unavailable { ask_at, .. } => *ask_at,
                 _ => None,
             },
-            Timer::Answer => (!self.requests.is_empty()).then(|| window.answer_by(duty)),
+            Timer::Answer if self.requests.is_empty() => None,
+            Timer::Answer => Some(window.answer_by(duty)),
         }
     }
 

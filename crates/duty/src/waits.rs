@@ -10,6 +10,11 @@ use crate::{DutyKind, Reason};
 /// Why signatures of this kind are held back, although they cannot be slashed. The brake holds back the same kinds as the doppelganger
 /// check: with their help the cluster would look alive, and a restored peer would wait for a quiet epoch that never comes.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
-    let braked = brake.is_engaged().then_some(Reason::Brake);
-    braked.or(check.map(DoppelgangerCheck::reason)).filter(|_| is_sign_of_life(kind))
+    if !is_sign_of_life(kind) {
+        return None;
+    }
+    if brake.is_engaged() {
+        return Some(Reason::Brake);
+    }
+    check.map(DoppelgangerCheck::reason)
 }

@@ -38,7 +38,8 @@ impl Inquiry {
     }
 
     pub(crate) fn close(&mut self) {
-        (self.since, self.check_at) = (None, None);
+        self.since = None;
+        self.check_at = None;
     }
 
     fn forget_answers(&mut self) {
@@ -62,7 +63,8 @@ impl Inquiry {
 
     pub(crate) fn end(&mut self, source: BeaconNodeId, answer: Option<(Value, FetchInfo)>, now: Time) {
         if let Some(request) = self.requests.get_mut(&source) {
-            (request.ended_at, request.answer) = (Some(now), answer);
+            request.ended_at = Some(now);
+            request.answer = answer;
         }
     }
 

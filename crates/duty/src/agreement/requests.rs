@@ -106,9 +106,14 @@ impl ValueRequests {
             return Search::Ask(*peer);
         }
         wanted.passes = wanted.passes.saturating_add(1);
-        wanted.ask_at = (wanted.passes < PASSES).then_some(now.plus_ms(BETWEEN_PASSES_MS));
-        // The last pass stays open, so that only a peer which connects again is asked once more.
-        let asked = wanted.ask_at.map(|_| std::mem::take(&mut wanted.asked)).unwrap_or_default();
+        let asked = if wanted.passes < PASSES {
+            wanted.ask_at = Some(now.plus_ms(BETWEEN_PASSES_MS));
+            std::mem::take(&mut wanted.asked)
+        } else {
+            // The last pass stays open, so that only a peer which connects again is asked once more.
+            wanted.ask_at = None;
+            Vec::new()
+        };
         if wanted.passes == 1 { Search::Unanswered(asked) } else { Search::Wait }
     }
 

@@ -2,22 +2,22 @@
 
 use qbft::{Hash, Round, Time};
 
-/// Patience doubles at most so often. By then even a slow timer ends the rounds sooner.
+/// The timeout doubles at most so often. By then even a slow timer ends the rounds sooner.
 const MOST_DOUBLINGS: u32 = 10;
 
-/// One node's patience with the rounds of one instance.
+/// How long a node waits in a round of one instance before it asks to skip the round.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
     /// Whether this node asks to skip rounds. Once it does, it goes on doing so in this instance: after skipped rounds the timer of the
     /// wire is far away, and a peer that begins to pose as an old one must not be able to leave the cluster to it.
     pub(crate) is_on: bool,
-    /// When to look again whether patience has run out.
+    /// When to look again whether the timeout has expired.
     pub(crate) check_at: Option<Time>,
     /// The current round with its proposal, and since when this node has seen them.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How often patience had to double in earlier instances of this kind of duty.
+    /// How often the timeout had to double in earlier instances of this kind of duty.
     remembered: u32,
-    /// In how many rounds patience has run out.
+    /// In how many rounds the timeout has expired.
     exhausted: u32,
     /// One more than the nodes that may be faulty: so many leaders in a row include an honest one.
     leaders: u32,
@@ -29,19 +29,19 @@ impl RoundTimeout {
         RoundTimeout { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
     }
 
-    /// Since when the instance has been in this round with this proposal. A proposal renews the patience, so that a leader which was a
+    /// Since when the instance has been in this round with this proposal. A proposal restarts the timeout, so that a leader which was a
     /// little late is not skipped while the votes for its value are on their way.
     pub(crate) fn unchanged_since(&mut self, round: Round, proposal: Option<Hash>, now: Time) -> Time {
         self.progress.take_if(|(known, _)| *known != (round, proposal));
         self.progress.get_or_insert(((round, proposal), now)).1
     }
 
-    /// Since when patience has been waiting in that round, if it is the latest one.
+    /// Since when the timeout has been running in that round, if it is the latest one.
     pub(crate) fn waiting_since(&self, round: Round) -> Option<Time> {
         self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
     }
 
-    /// The patience for the current round. It doubles whenever it has run out f + 1 times, since an honest leader was among those rounds.
+    /// The timeout of the current round. It doubles whenever it has expired f + 1 times, since an honest leader was among those rounds.
     pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
         first_ns.saturating_mul(1 << self.doublings())
     }
@@ -54,7 +54,7 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// The timer has ended a round. If patience was still waiting, that counts as run out, or it could never grow beyond the timer's round.
+    /// The QBFT timer has ended a round. A running timeout counts as expired, or it could never grow beyond that timer's round.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();

@@ -79,9 +79,10 @@ impl ValueStore {
         mut spent: BTreeMap<PeerIndex, usize>,
     ) -> Result<(), Excess> {
         for value in values {
-            let Some(signer) = namer(&value.hash).filter(|_| self.get(&value.hash).is_none()) else {
+            let Some(signer) = namer(&value.hash) else { continue };
+            if self.get(&value.hash).is_some() {
                 continue;
-            };
+            }
             let is_new = !self.entries.contains_key(&value.hash);
             if is_new && self.has_named_too_many(signer) {
                 return Err((signer, DutyFault::TooManyValues));
@@ -169,7 +170,8 @@ impl ValueStore {
     /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
     /// become vouched for, or backed by a quorum.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
-        let (enough, mut is_news) = ([qbft::faults(self.peers) + 1, qbft::quorum(self.peers)], false);
+        let enough = [qbft::faults(self.peers) + 1, qbft::quorum(self.peers)];
+        let mut is_news = false;
         for vote in with_justification(message).filter(|vote| usize::from(vote.source.0) < self.peers) {
             if let Some(entry) = vote.value.and_then(|hash| self.entries.get_mut(&hash)) {
                 let is_new = entry.supporters.insert(vote.source);
@@ -298,7 +300,8 @@ pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
 
 fn has_stray_hash(vote: &Message) -> bool {
     let unused = match vote.kind {
-        Kind::RoundChange => [vote.value, vote.prepared_value.filter(|_| vote.prepared_round == 0)],
+        Kind::RoundChange if vote.prepared_round == 0 => [vote.value, vote.prepared_value],
+        Kind::RoundChange => [vote.value, None],
         _ => [None, vote.prepared_value],
     };
     unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)

@@ -37,7 +37,11 @@ const KNOWN: [(Layer, [u8; 2], &str); 15] = [
 impl ClientCode {
     /// The client with these letters. `XX` stands for an unknown client, and so names none.
     pub fn new(letters: [u8; 2]) -> Option<ClientCode> {
-        (letters.iter().all(u8::is_ascii_uppercase) && letters != *b"XX").then_some(ClientCode(letters))
+        if letters.iter().all(u8::is_ascii_uppercase) && letters != *b"XX" {
+            Some(ClientCode(letters))
+        } else {
+            None
+        }
     }
 
     /// The known client whose name begins this text, as in `teku/v25.12.0`.

@@ -55,7 +55,7 @@ impl ClusterBeaconNodes {
     }
 
     /// Keeps a node's report. True if it has other checkpoints than the last one.
-    pub(crate) fn hear(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
+    pub(crate) fn note_report(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
         let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
         report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
         let is_news = !kept.as_ref().is_some_and(|kept| kept.has_checkpoints_of(&report));
@@ -70,8 +70,11 @@ impl ClusterBeaconNodes {
     /// Forgets what a disconnected node has seen of the chain. Its clients stay, since a restart does not change the cluster's exposure.
     pub(crate) fn disconnect(&mut self, node: PeerIndex) {
         if let Some(Some(report)) = self.reports.get_mut(usize::from(node.0)) {
-            (report.confirmed, report.head_slot) = (None, None);
-            report.endpoints.iter_mut().for_each(|endpoint| endpoint.checkpoints = None);
+            report.confirmed = None;
+            report.head_slot = None;
+            for endpoint in &mut report.endpoints {
+                endpoint.checkpoints = None;
+            }
         }
     }
 
@@ -184,7 +187,7 @@ mod tests {
         for (node, letter) in (0..).map(PeerIndex).zip(targets.bytes()) {
             let target = Checkpoint { epoch: Epoch(epoch), root: Root([letter; 32]) };
             let confirmed = Some(Checkpoints { source: Checkpoint::default(), target });
-            cluster.hear(node, BeaconReport { confirmed, ..BeaconReport::default() });
+            cluster.note_report(node, BeaconReport { confirmed, ..BeaconReport::default() });
         }
         let nodes = |side: &Side| side.nodes.iter().map(|node| node.0).collect();
         cluster.review(Epoch(epoch)).then(|| cluster.split().iter().map(nodes).collect())
@@ -212,7 +215,7 @@ mod tests {
         for (nodes, needed) in [(2, 1), (3, 2), (4, 2), (5, 2), (6, 3), (7, 3)] {
             let mut cluster = ClusterBeaconNodes::new(nodes);
             let first = (1..nodes as u8).find(|peer| {
-                cluster.hear(
+                cluster.note_report(
                     PeerIndex(*peer),
                     BeaconReport { head_slot: Some(Slot(9)), ..BeaconReport::default() },
                 );
@@ -226,7 +229,7 @@ mod tests {
     fn the_present_slots_block_after_empty_slots_is_not_yet_unavoidable() {
         let mut cluster = ClusterBeaconNodes::new(4);
         for (peer, slot) in [(1, 5), (2, 5), (1, 8), (2, 8), (1, 8)] {
-            cluster.hear(
+            cluster.note_report(
                 PeerIndex(peer),
                 BeaconReport { head_slot: Some(Slot(slot)), ..BeaconReport::default() },
             );
@@ -239,7 +242,7 @@ mod tests {
     fn f_peers_cannot_raise_the_head_that_is_expected() {
         let mut cluster = ClusterBeaconNodes::new(4);
         let mut after = |node, slot| {
-            cluster.hear(
+            cluster.note_report(
                 PeerIndex(node),
                 BeaconReport { head_slot: Some(Slot(slot)), ..BeaconReport::default() },
             );

@@ -95,7 +95,8 @@ impl Steady {
         self.troubles = (self.troubles << 1 | u8::from(seen != Condition::Healthy)) & 0b1111;
         match (self.condition, seen) {
             (Condition::Healthy, Condition::Healthy) if self.streak >= FORGIVEN_AFTER => {
-                (self.probation, self.has_recovered) = (FIRST_PROBATION, false);
+                self.probation = FIRST_PROBATION;
+                self.has_recovered = false;
             }
             (Condition::Healthy, Condition::Healthy) => {}
             (Condition::Healthy, _) if self.troubles.count_ones() >= 2 => {
@@ -106,7 +107,9 @@ impl Steady {
             }
             (Condition::Healthy, _) => {}
             (_, Condition::Healthy) if self.streak >= self.probation => {
-                (self.condition, self.troubles, self.has_recovered) = (seen, 0, true);
+                self.condition = seen;
+                self.troubles = 0;
+                self.has_recovered = true;
             }
             (_, Condition::Healthy) => {}
             _ if self.streak >= OTHER_TROUBLE_AFTER => self.condition = seen,

@@ -34,7 +34,7 @@ pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> 
     let can_overtake = |rival: Option<T>| strength(&[rival, None]) > strength(&[Some(winner)]);
     let is_certain = !choices().filter(|choice| *choice != Some(winner)).any(can_overtake);
     let support = ballots.iter().filter(|ballot| ballot.choice == Some(winner)).count();
-    (is_certain && support >= quorum.map_or(1, usize::from)).then_some(winner)
+    if is_certain && support >= quorum.map_or(1, usize::from) { Some(winner) } else { None }
 }
 
 #[cfg(test)]

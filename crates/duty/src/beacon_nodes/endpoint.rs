@@ -102,7 +102,8 @@ impl Endpoint {
         self.is_optimistic = head.is_optimistic;
         if !head.is_optimistic {
             let is_timely = window.slot_at(now).0 <= head.slot.0.saturating_add(GRACE_SLOTS);
-            self.set_tip(head.root, is_timely.then_some(head.slot));
+            let timely_slot = if is_timely { Some(head.slot) } else { None };
+            self.set_tip(head.root, timely_slot);
         }
     }
 
@@ -114,14 +115,17 @@ impl Endpoint {
     pub(super) fn note_status(&mut self, status: Option<SyncStatus>, now: Time) {
         self.has_no_status = status.is_none();
         if let Some(told) = status {
-            (self.status, self.heard_at, self.is_optimistic) = (status, Some(now), told.lacks_execution);
+            self.status = status;
+            self.heard_at = Some(now);
+            self.is_optimistic = told.lacks_execution;
         }
     }
 
     /// Begins or ends the use of a spare. What it has announced before a pause says nothing of the blocks in that pause.
     pub(super) fn call(&mut self, is_needed: bool) {
         self.steady = Steady::new(if is_needed { Condition::Healthy } else { Condition::Idle });
-        (self.status, self.tip) = (None, None);
+        self.status = None;
+        self.tip = None;
         self.heads.clear();
     }
 
@@ -145,16 +149,18 @@ impl Endpoint {
         now: Time,
         window: &Window,
     ) {
-        let (epoch, latest) = (window.spec().epoch_of(slot), self.latest_vote().map(|vote| vote.slot));
+        let epoch = window.spec().epoch_of(slot);
+        let latest = self.latest_vote().map(|vote| vote.slot);
         let is_latest = latest <= Some(slot);
-        let since = self.waiting_since.take_if(|_| is_latest);
+        let since = if is_latest { self.waiting_since.take() } else { None };
         // Late in an epoch's last slot, Lodestar has been seen to name the source of the next epoch.
         let is_of_slot = |data: &AttestationData| {
             data.slot == slot && data.target.epoch == epoch && data.source.epoch.0 < epoch.0.max(1)
         };
         let Some(data) = data.filter(is_of_slot) else {
             if latest < Some(slot) {
-                self.failed_slots = (self.failing_since.map_or(slot, |_| self.failed_slots.0), slot);
+                let first_failed = if self.failing_since.is_some() { self.failed_slots.0 } else { slot };
+                self.failed_slots = (first_failed, slot);
                 self.failing_since.get_or_insert(since.unwrap_or(now));
             }
             return;
@@ -191,8 +197,8 @@ impl Endpoint {
     /// If it has announced several verified blocks of the slot: those that its attestation data does not name.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
-        let (has_several, served) =
-            (of_slot().count() > 1, self.latest_vote().map(|vote| vote.beacon_block_root));
+        let has_several = of_slot().count() > 1;
+        let served = self.latest_vote().map(|vote| vote.beacon_block_root);
         of_slot().map(|head| head.root).filter(move |root| has_several && Some(*root) != served)
     }
 
@@ -220,8 +226,10 @@ impl Endpoint {
         let first_slot = window.spec().first_slot(epoch);
         let mut since_target = self.heads.iter().take_while(|head| head.root != vote.target.root);
         let late = since_target.find(|head| head.slot == first_slot && !head.is_optimistic);
-        let late = late.filter(|_| vote.beacon_block_root == vote.target.root);
-        let root = late.map_or(vote.target.root, |head| head.root);
+        let root = match late {
+            Some(head) if vote.beacon_block_root == vote.target.root => head.root,
+            _ => vote.target.root,
+        };
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 

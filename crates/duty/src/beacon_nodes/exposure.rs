@@ -95,7 +95,10 @@ fn risk(
     let is_faulty = |endpoint: &EndpointReport| endpoint.clients.of(layer) == Some(client);
     let is_rest_diverse =
         are_diverse(endpoints().filter(|endpoint| !is_faulty(endpoint)).map(|endpoint| endpoint.clients));
-    let (mut misled, mut preparing, mut affected, mut unprepared) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let mut misled = Vec::new();
+    let mut preparing = Vec::new();
+    let mut affected = Vec::new();
+    let mut unprepared = 0;
     for (node, report) in nodes(reports).filter_map(|(node, report)| Some((node, report?))) {
         let ballot = |endpoint: &EndpointReport| Ballot {
             role: endpoint.role,
@@ -104,10 +107,17 @@ fn risk(
             choice: Some(is_faulty(endpoint)),
         };
         let is_misled = elect(&report.endpoints.iter().map(ballot).collect::<Vec<_>>(), report.quorum);
-        misled.extend((is_misled == Some(true)).then_some(node));
-        preparing.extend((is_misled == Some(true) && !report.two_clients).then_some(node));
-        affected.extend((is_misled != Some(false)).then_some(node));
-        unprepared += usize::from(is_misled == Some(false) && report.two_clients && !is_rest_diverse);
+        if is_misled == Some(true) {
+            misled.push(node);
+            if !report.two_clients {
+                preparing.push(node);
+            }
+        }
+        if is_misled != Some(false) {
+            affected.push(node);
+        } else if report.two_clients && !is_rest_diverse {
+            unprepared += 1;
+        }
     }
     // Above the quorum each signer checks the source itself. At the quorum it signs what the others have prepared.
     let quorum = qbft::quorum(reports.len());

@@ -198,8 +198,10 @@ impl LocalBeaconNodes {
     /// The slot of the beacon node's head. What it says of itself counts only if its attestation data names a block that nobody announced.
     pub(crate) fn head_slot(&self, id: BeaconNodeId) -> Option<Slot> {
         let endpoint = self.get(id)?;
-        let served = endpoint.latest_vote().and_then(|vote| self.slot_of(vote.beacon_block_root));
-        let served = served.filter(|_| !endpoint.is_unreliable());
+        let served = match endpoint.latest_vote() {
+            Some(vote) if !endpoint.is_unreliable() => self.slot_of(vote.beacon_block_root),
+            _ => None,
+        };
         endpoint.head().map(|head| head.slot).max(served.or(endpoint.status.map(|status| status.head_slot)))
     }
 
@@ -222,7 +224,7 @@ impl LocalBeaconNodes {
     }
 
     /// Whether no beacon node in use was healthy at the last look, so that this node may not see what the chain has.
-    pub(crate) fn are_all_ailing(&self) -> bool {
+    pub(crate) fn are_all_unhealthy(&self) -> bool {
         let is_well = |endpoint: &Endpoint| {
             endpoint.steady.seen == Condition::Healthy && endpoint.steady.condition != Condition::Idle
         };
@@ -288,13 +290,17 @@ impl LocalBeaconNodes {
     /// those, so one that has verified an invalid block is outvoted here too. The source must be the confirmed one.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
-        self.confirmed(epoch, now).filter(|confirmed| confirmed.source == checkpoints.source)?;
+        if self.confirmed(epoch, now)?.source != checkpoints.source {
+            return None;
+        }
         let is_elected = |holds: &dyn Fn(&Endpoint) -> bool| self.is_elected(epoch, now, holds);
         if is_elected(&|endpoint| endpoint.present_checkpoints(epoch, &self.window) == Some(checkpoints)) {
             return Some(OtherTarget::Present);
         }
-        is_elected(&|endpoint| endpoint.had_as_target(checkpoints.target, &self.window))
-            .then_some(OtherTarget::Former)
+        if is_elected(&|endpoint| endpoint.had_as_target(checkpoints.target, &self.window)) {
+            return Some(OtherTarget::Former);
+        }
+        None
     }
 
     /// Whether the beacon nodes would name another target than this one now.
@@ -345,9 +351,14 @@ impl LocalBeaconNodes {
 
     /// The slot that a head should have reached. `of_peers` is one that an honest peer has reached.
     fn expected_slot(&self, of_peers: Option<Slot>, now: Time) -> Option<Slot> {
-        let (best, present) = (self.best_slot(now), self.window.slot_at(now));
+        let best = self.best_slot(now);
+        let present = self.window.slot_at(now);
         let is_old = lag(best, Some(present)) >= BEHIND_CLOCK_EPOCHS * self.window.spec().slots_per_epoch;
-        best.max(of_peers.map(|slot| slot.min(present)).or(is_old.then_some(present)))
+        match of_peers {
+            Some(slot) => best.max(Some(slot.min(present))),
+            None if is_old => best.max(Some(present)),
+            None => best,
+        }
     }
 
     /// Judges each beacon node by what has been seen of it, once a slot. Returns those whose condition has changed.
@@ -355,7 +366,8 @@ impl LocalBeaconNodes {
         let before: Vec<Condition> =
             self.endpoints.iter().map(|endpoint| endpoint.steady.condition).collect();
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
-        let (contradicted, expected) = (self.contradicted(epoch, now), self.expected_slot(of_peers, now));
+        let contradicted = self.contradicted(epoch, now);
+        let expected = self.expected_slot(of_peers, now);
         let observe = |(id, endpoint): (BeaconNodeId, &Endpoint)| match endpoint.status {
             _ if endpoint.is_down(self.window.slot_at(now)) => Condition::Down,
             _ if contradicted.contains(&id) => Condition::OtherFork,

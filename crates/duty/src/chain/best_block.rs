@@ -39,7 +39,7 @@ pub(crate) fn best_block(candidates: &[Candidate], head: Option<Root>) -> Option
         let next = others.filter(|claim| (1..ABSURD_GWEI).contains(claim)).max();
         let is_outlier = next.is_some_and(|next| block.claim() / INCREDIBLE_FACTOR > next);
         let is_credible = block.claim() < ABSURD_GWEI && (block.is_from_builder || !is_outlier);
-        let value = is_credible.then_some(block.claim());
+        let value = if is_credible { Some(block.claim()) } else { None };
         (place, (block.keeps_parents_payload, value))
     };
     on(parent).map(credible_value).rev().max_by_key(|(_, value)| *value).map(|(place, _)| place)

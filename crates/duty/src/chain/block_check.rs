@@ -91,14 +91,14 @@ impl BlockCheck {
             Stage::Canonical(block) if header.is_some_and(|canonical| canonical.root == block.root) => {
                 self.known(BlockPosition::default())
             }
-            Stage::Canonical(block) => self.then(Stage::Parent(block)),
+            Stage::Canonical(block) => self.continue_with(Stage::Parent(block)),
             // Slots must fall, so that the way back is at most an epoch long.
             Stage::Parent(child) => match header.filter(|parent| parent.slot < child.slot) {
                 Some(parent) => self.seek_checkpoint(parent),
                 None => self.known(BlockPosition::default()),
             },
             Stage::Head => match header.filter(|head| self.is_later(head)) {
-                Some(head) => self.then(Stage::BeforeHead(head.parent_root)),
+                Some(head) => self.continue_with(Stage::BeforeHead(head.parent_root)),
                 None => self.later_blocks(0),
             },
             Stage::BeforeHead(_) if header.is_some_and(|block| self.is_later(&block)) => {
@@ -112,17 +112,16 @@ impl BlockCheck {
         match self.duty.kind {
             DutyKind::Attester => self.seek_checkpoint(block),
             _ if block.slot.0.saturating_add(1) >= self.duty.slot.0 => self.later_blocks(0),
-            _ => self.then(Stage::Head),
+            _ => self.continue_with(Stage::Head),
         }
     }
 
     /// Follows the ancestors back to the start of the epoch, or until they join the beacon node's own chain.
     fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
-        match ancestor.slot > self.first_slot {
-            true => self.then(Stage::Canonical(ancestor)),
-            false => {
-                self.known(BlockPosition { checkpoint: Some(ancestor.root), ..BlockPosition::default() })
-            }
+        if ancestor.slot > self.first_slot {
+            self.continue_with(Stage::Canonical(ancestor))
+        } else {
+            self.known(BlockPosition { checkpoint: Some(ancestor.root), ..BlockPosition::default() })
         }
     }
 
@@ -131,7 +130,7 @@ impl BlockCheck {
         self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
     }
 
-    fn then(self, stage: Stage) -> Progress {
+    fn continue_with(self, stage: Stage) -> Progress {
         Continue(BlockCheck { stage, ..self })
     }
 

@@ -12,10 +12,10 @@ impl Engine {
     /// Begins to aggregate, or waits until a validator is known to be selected.
     pub(super) fn begin_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let proving = kinds::proving(duty);
-        self.expect(proving, self.seats(proving), out);
+        self.expect_seats(proving, self.seats(proving), out);
         let proved = self.view().signatures(proving.slot, proving.kind).map(|(seat, _)| *seat);
         for seat in proved.collect::<Vec<_>>() {
-            self.done(proving, seat, out);
+            self.mark_done(proving, seat, out);
         }
         if self.seats(duty).is_empty() && self.duties.agreement(&duty).is_none() {
             self.duties.state(duty).phase = Phase::AwaitingSelection;
@@ -26,7 +26,7 @@ impl Engine {
 
     /// Joins an instance that a peer has begun: the peer knows of a selected validator or of a block for a payload attestation, and the
     /// cluster needs this node's vote. A restarted node may have lost its own partial selection proofs.
-    pub(super) fn join(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
         }
@@ -43,7 +43,7 @@ impl Engine {
     }
 
     /// Begins or continues to aggregate after selection proofs were completed.
-    pub(super) fn proved(&mut self, proving: Duty, out: &mut Vec<Output>) {
+    pub(super) fn aggregate_after_selection(&mut self, proving: Duty, out: &mut Vec<Output>) {
         let duty = kinds::aggregating(proving);
         if self.seats(duty).is_empty() {
             return;
@@ -51,15 +51,15 @@ impl Engine {
         if self.awaits_selection(duty) {
             self.begin_agreement(duty, out);
         } else if self.is_agreeing(duty) {
-            self.expect(duty, self.seats(duty), out);
-            self.fetch(duty, out);
-            self.judge(duty, out);
+            self.expect_seats(duty, self.seats(duty), out);
+            self.fetch_own_value(duty, out);
+            self.judge_open_values(duty, out);
         }
     }
 
     /// Subscribes the beacon nodes to the attestations that these seats aggregate in these slots. Some validator clients subscribe before
     /// they know the selected validators, and some beacon nodes collect attestations only for subscribed aggregators.
-    pub(super) fn subscribe(
+    pub(super) fn subscribe_aggregators(
         &self,
         slots: impl IntoIterator<Item = Slot>,
         is_wanted: impl Fn(&Seat) -> bool,
@@ -78,11 +78,11 @@ impl Engine {
         }
     }
 
-    /// Continues to aggregate after something was completed that the duty builds on.
-    pub(super) fn resume(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    /// Continues to aggregate once the attestation data is decided, or once sync committee messages are complete.
+    pub(super) fn resume_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.is_agreeing(duty) {
-            self.fetch(duty, out);
-            self.judge(duty, out);
+            self.fetch_own_value(duty, out);
+            self.judge_open_values(duty, out);
         }
     }
 
@@ -96,7 +96,7 @@ impl Engine {
     }
 
     /// What this node may sign of the decision; none before there is one.
-    pub(super) fn permit(&self, duty: Duty) -> Option<&PermitStatus> {
+    pub(super) fn permit_status(&self, duty: Duty) -> Option<&PermitStatus> {
         self.duties.get(&duty)?.permit()
     }
 }

@@ -19,14 +19,21 @@ use crate::{
 };
 
 impl Engine {
-    pub(super) fn consensus(&mut self, from: PeerIndex, message: ConsensusMessage, out: &mut Vec<Output>) {
+    pub(super) fn handle_consensus_message(
+        &mut self,
+        from: PeerIndex,
+        message: ConsensusMessage,
+        out: &mut Vec<Output>,
+    ) {
         let ConsensusMessage { duty, message, values } = message;
         if !duty.kind.has_consensus() || !self.window.admits(duty, self.now) {
             return;
         }
         let mut may_judge_again = false;
         if self.agreement(duty).decided.is_some() {
-            values.into_iter().for_each(|value| self.supply_decided_value(duty, value, out));
+            for value in values {
+                self.supply_decided_value(duty, value, out);
+            }
         } else {
             let store = &self.agreement(duty).values;
             may_judge_again = values.iter().any(|value| store.is_missing(&value.hash));
@@ -39,13 +46,13 @@ impl Engine {
             let now = self.now;
             let agreement = self.agreement(duty);
             may_judge_again |= agreement.supply_own_value();
-            may_judge_again |= agreement.take_note(&message, now);
+            may_judge_again |= agreement.note_message(&message, now);
         }
-        self.join(duty, out);
-        self.drive(duty, qbft::Input::Receive(message), out);
+        self.join_agreement(duty, out);
+        self.step_consensus(duty, qbft::Input::Receive(message), out);
         if may_judge_again {
-            self.values_completed(duty, out);
-            self.judge(duty, out);
+            self.resend_votes_with_values(duty, out);
+            self.judge_open_values(duty, out);
         }
     }
 
@@ -60,11 +67,14 @@ impl Engine {
         self.duties.keep(&duty, values, |hash| namer_in(message, hash))?;
         let can_request = self.speaks_fast();
         let store = &mut self.agreement(duty).values;
-        match can_request {
-            true if signer_names_stray_value(message) => Ok(false),
-            true => store.note_missing(from, message).map(|()| true),
-            false => Ok(store.holds_all_of(message)),
+        if !can_request {
+            return Ok(store.holds_all_of(message));
         }
+        if signer_names_stray_value(message) {
+            return Ok(false);
+        }
+        store.note_missing(from, message)?;
+        Ok(true)
     }
 
     /// Continues a duty that was decided without its value, if this is the value.
@@ -78,13 +88,14 @@ impl Engine {
         if agreement.decided == Some(value.hash) {
             agreement.values.hold(value);
             self.act_on_decision(duty, round, leader, out);
-            self.values_completed(duty, out);
+            self.resend_votes_with_values(duty, out);
         }
     }
 
     /// Steps the duty's consensus instance and carries out its outputs.
-    pub(super) fn drive(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
-        // This step drops the duty. After a long pause its instance would first send a message for every round that it missed.
+    pub(super) fn step_consensus(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
+        // The duty is over, and the sweep will drop it. If the process was suspended, stepping the instance would send a
+        // ROUND_CHANGE for every round that it has missed.
         if self.window.deadline(duty) <= self.window.began(self.now) {
             return;
         }
@@ -93,30 +104,31 @@ impl Engine {
         self.agreement(duty).instance.step(now, input, &mut outputs);
         let is_new_round = outputs.iter().any(|output| matches!(output, qbft::Output::RoundStarted { .. }));
         for output in outputs {
-            self.apply_output(duty, output, out);
+            self.apply_consensus_output(duty, output, out);
         }
         if is_new_round {
-            self.offer(duty, out);
+            self.propose_if_leader(duty, out);
         }
-        self.plan_to_follow(duty);
-        self.hasten(duty, out);
-        self.want_proposal(duty);
+        self.plan_to_follow_peers(duty);
+        self.apply_fast_rules(duty, out);
+        self.plan_proposal_request(duty);
     }
 
     /// Requests the value of the current proposal if it is missing. In round 1 a node that votes for its own value has no use for another.
-    fn want_proposal(&mut self, duty: Duty) {
+    fn plan_proposal_request(&mut self, duty: Duty) {
         let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
         let agreement = self.agreement(duty);
         let is_needed = agreement.round > Round::FIRST || !(is_leaderless || agreement.own_vote.is_some());
-        if let Some(hash) =
-            agreement.instance.proposal().filter(|hash| is_needed && agreement.values.is_missing(hash))
+        if is_needed
+            && let Some(hash) = agreement.instance.proposal()
+            && agreement.values.is_missing(&hash)
         {
-            self.want_value(duty, hash);
+            self.plan_value_request(duty, hash);
         }
     }
 
     /// Proposes this node's value if it leads the round. Not earlier, because the value may still change.
-    pub(super) fn offer(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn propose_if_leader(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let leads = |agreement: &Agreement| {
             agreement.leader() == self.config.me
                 && agreement.decided.is_none()
@@ -129,11 +141,11 @@ impl Engine {
         if let Some(value) = agreement.own.value.clone() {
             let hash = value.hash;
             agreement.values.hold(value);
-            self.drive(duty, qbft::Input::Propose(hash), out);
+            self.step_consensus(duty, qbft::Input::Propose(hash), out);
         }
     }
 
-    fn apply_output(&mut self, duty: Duty, output: qbft::Output, out: &mut Vec<Output>) {
+    fn apply_consensus_output(&mut self, duty: Duty, output: qbft::Output, out: &mut Vec<Output>) {
         let now = self.now;
         let agreement = self.agreement(duty);
         match output {
@@ -146,19 +158,19 @@ impl Engine {
                 agreement.count_turn(round);
                 agreement.values.note_proposer(&value, agreement.leader_of(round));
                 agreement.values.open_for_judging(&value);
-                // A block that is withheld must cost no more than one that is refused.
+                // A leader could propose a hash and withhold the block. Dismissing the proposal keeps it from extending the round.
                 if duty.kind == DutyKind::Proposer && agreement.values.is_missing(&value) {
-                    self.drive(duty, qbft::Input::Dismiss(value), out);
+                    self.step_consensus(duty, qbft::Input::Dismiss(value), out);
                 }
-                self.judge(duty, out);
+                self.judge_open_values(duty, out);
             }
             qbft::Output::RoundStarted { round, cause, .. } => {
-                agreement.enter(round, cause, now);
+                agreement.enter_round(round, cause, now);
                 // This node's own view may be the one that is out of date, although it has refused nothing.
                 if cause == qbft::Cause::Skips && duty.kind.is_leaderless_at_first() {
                     agreement.ask_again(now);
                 }
-                self.judge(duty, out);
+                self.judge_open_values(duty, out);
             }
             // These instances start late: when peers have reported their priorities, or when it is certain that a payload has not come.
             // Rounds that were over before the start are not reported.
@@ -172,12 +184,14 @@ impl Engine {
             qbft::Output::Fault(qbft::Fault { peer, kind }) => {
                 out.push(Output::Notice(Notice::Fault { peer, duty, why: DutyFault::Consensus(kind) }));
             }
-            qbft::Output::Decide { value, round, leader } => self.decided(duty, value, round, leader, out),
+            qbft::Output::Decide { value, round, leader } => {
+                self.handle_decision(duty, value, round, leader, out)
+            }
         }
     }
 
     /// Checks every proposed value of the duty that is neither accepted nor refused for good.
-    pub(super) fn judge(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn judge_open_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         if agreement.decided.is_some() || agreement.role == Role::Observer {
             return;
@@ -190,17 +204,17 @@ impl Engine {
             };
             let value = value.clone();
             self.appraise_bid(duty, &value.content);
-            let judgement = self.judgement(duty, &value);
-            self.apply(duty, hash, judgement, out);
+            let judgement = self.judge_value(duty, &value);
+            self.apply_judgement(duty, hash, judgement, out);
         }
     }
 
-    pub(super) fn judgement(&self, duty: Duty, value: &Value) -> Judgement {
+    pub(super) fn judge_value(&self, duty: Duty, value: &Value) -> Judgement {
         let Some(agreement) = self.duties.agreement(&duty) else {
             return Judgement::Wait(Reason::DutiesUnknown);
         };
-        let (is_late, is_vouched_for) =
-            (agreement.is_late(&value.hash, self.now), agreement.values.is_vouched_for(&value.hash));
+        let is_late = agreement.is_late(&value.hash, self.now);
+        let is_vouched_for = agreement.values.is_vouched_for(&value.hash);
         let is_target_tolerated = self.tolerates_target(duty, value);
         let proposed =
             Proposed { content: &value.content, agreement, is_late, is_vouched_for, is_target_tolerated };
@@ -211,12 +225,12 @@ impl Engine {
         Some(&self.duties.agreement(&duty)?.values.get(value)?.content)
     }
 
-    fn apply(&mut self, duty: Duty, value: Hash, judgement: Judgement, out: &mut Vec<Output>) {
+    fn apply_judgement(&mut self, duty: Duty, value: Hash, judgement: Judgement, out: &mut Vec<Output>) {
         match judgement {
-            Judgement::Accept if duty.kind.is_slashable() => self.consult(duty, value, out),
+            Judgement::Accept if duty.kind.is_slashable() => self.consult_ledger(duty, value, out),
             Judgement::Accept => {
                 self.agreement(duty).values.set_status(&value, ValueStatus::Accepted);
-                self.drive(duty, qbft::Input::Verdict { value, accept: true }, out);
+                self.step_consensus(duty, qbft::Input::Verdict { value, accept: true }, out);
             }
             Judgement::Wait(reason) => {
                 let now = self.now;
@@ -231,11 +245,12 @@ impl Engine {
                     _ => {}
                 }
             }
-            Judgement::Refuse(reason) => self.refuse_value(duty, value, (reason, None), out),
+            Judgement::Refuse(reason) => self.refuse_value(duty, value, reason, None, out),
         }
     }
 
-    fn consult(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
+    /// Asks the ledger whether the value is slashable, so that this node sends no PREPARE for a value that it could not sign.
+    fn consult_ledger(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(content) = self.content(duty, &value) else { return };
         let request = permit::request(duty, content, self.window.spec());
         self.agreement(duty).values.set_status(&value, ValueStatus::Consulting);
@@ -257,10 +272,12 @@ impl Engine {
         &mut self,
         duty: Duty,
         value: Hash,
-        (reason, refusal): (Reason, Option<Refusal>),
+        reason: Reason,
+        refusal: Option<Refusal>,
         out: &mut Vec<Output>,
     ) {
-        let (now, me) = (self.now, self.config.me);
+        let now = self.now;
+        let me = self.config.me;
         let agreement = self.agreement(duty);
         let may_be_behind = reason.may_mean_behind();
         if may_be_behind {
@@ -269,9 +286,10 @@ impl Engine {
         }
         // A block that comes after a doubled round is too late for the attestations of its slot, so a refused block adds no time to its
         // round. But if an honest peer has accepted the block, the quorum may be waiting for this node to catch up.
-        let verdict = match may_be_behind && agreement.values.is_vouched_for(&value) {
-            true => qbft::Input::Verdict { value, accept: false },
-            false => qbft::Input::Dismiss(value),
+        let verdict = if may_be_behind && agreement.values.is_vouched_for(&value) {
+            qbft::Input::Verdict { value, accept: false }
+        } else {
+            qbft::Input::Dismiss(value)
         };
         if agreement.values.status(&value) != Some(ValueStatus::Refused(reason)) {
             agreement.values.set_status(&value, ValueStatus::Refused(reason));
@@ -281,12 +299,12 @@ impl Engine {
             out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
         }
         if duty.kind == DutyKind::Proposer {
-            self.drive(duty, verdict, out);
+            self.step_consensus(duty, verdict, out);
         }
-        self.hasten(duty, out);
+        self.apply_fast_rules(duty, out);
     }
 
-    pub(super) fn consulted(
+    pub(super) fn handle_ledger_verdict(
         &mut self,
         duty: Duty,
         value: Hash,
@@ -305,22 +323,32 @@ impl Engine {
         if reason != Reason::LedgerUnavailable && refused.len() < validators {
             agreement.refused = None;
             agreement.values.set_status(&value, ValueStatus::Accepted);
-            self.drive(duty, qbft::Input::Verdict { value, accept: true }, out);
+            self.step_consensus(duty, qbft::Input::Verdict { value, accept: true }, out);
         } else {
             agreement.refused = refusal.map(|refusal| (reason, refusal.clone()));
-            self.refuse_value(duty, value, (reason, refusal.cloned()), out);
+            self.refuse_value(duty, value, reason, refusal.cloned(), out);
         }
     }
 
-    fn decided(&mut self, duty: Duty, value: Hash, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
+    fn handle_decision(
+        &mut self,
+        duty: Duty,
+        value: Hash,
+        round: Round,
+        leader: PeerIndex,
+        out: &mut Vec<Output>,
+    ) {
         self.note_time(duty, |times| &mut times.decided);
-        self.duties.state(duty).is_decided_while_ailing = self.beacon.local.are_all_ailing();
+        self.duties.state(duty).is_decided_while_unhealthy = self.beacon.local.are_all_unhealthy();
         self.report_withheld_values(duty, value, out);
         self.remember_round_timeout(duty, round);
         if duty.kind == DutyKind::Proposer {
-            out.extend(self.count_block(duty, value).map(Notice::SkewedShare).map(Output::Notice));
-            let author = self.agreement(duty).values.author(&value);
-            out.extend(author.map(|leader| Output::Notice(Notice::BlockChosen { duty, leader })));
+            if let Some(share) = self.count_block(duty, value) {
+                out.push(Output::Notice(Notice::SkewedShare(share)));
+            }
+            if let Some(leader) = self.agreement(duty).values.author(&value) {
+                out.push(Output::Notice(Notice::BlockChosen { duty, leader }));
+            }
         }
         let agreement = self.agreement(duty);
         agreement.decide(value);
@@ -330,7 +358,7 @@ impl Engine {
             return self.act_on_decision(duty, round, leader, out);
         }
         self.duties.state(duty).phase = Phase::DecidedWithoutValue { round, leader };
-        self.want_value(duty, value);
+        self.plan_value_request(duty, value);
     }
 
     /// Counts a decided block for the node that proposed it first. A block whose proposal this node has not seen is left out.
@@ -344,7 +372,7 @@ impl Engine {
     }
 
     /// The checks of a value that need no beacon node.
-    pub(super) fn check_by_itself(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
+    pub(super) fn check_without_beacon_node(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
         let Config { takes_builders, validators, .. } = &self.config;
         judge::decision(content, duty, self.window.spec(), *takes_builders, validators)
     }
@@ -353,14 +381,14 @@ impl Engine {
     fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotAsked);
         let Some(content) = self.decision(duty) else { return };
-        match self.check_by_itself(duty, content) {
+        match self.check_without_beacon_node(duty, content) {
             Ok(()) if duty.kind.is_slashable() => self.ask_permit(duty, out),
-            Ok(()) => self.answer_held(duty, out),
+            Ok(()) => self.answer_held_requests(duty, out),
             Err(reason) => {
                 let refused = Notice::ValueRefused { duty, round, leader, reason, refusal: None };
                 out.push(Output::Notice(refused));
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Refused(reason));
-                self.answer_held(duty, out);
+                self.answer_held_requests(duty, out);
             }
         }
         if let Some(Content::Priorities(common)) = self.decision(duty) {
@@ -377,18 +405,21 @@ impl Engine {
         }
         if duty.kind == DutyKind::Attester {
             let aggregating = Duty::new(duty.slot, DutyKind::Aggregator);
-            self.resume(aggregating, out);
-            self.refuse_what_cannot_come(aggregating, out);
+            self.resume_aggregating(aggregating, out);
+            self.refuse_impossible_requests(aggregating, out);
         }
     }
 
-    pub(super) fn peer_connected(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
-        let is_known = usize::from(peer.0) < self.config.peers && peer != self.config.me;
-        if !is_known || !self.connected.insert(peer) {
+    pub(super) fn handle_peer_connected(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
+        if !self.is_other_peer(peer) {
+            return;
+        }
+        let is_new = self.connected.insert(peer);
+        if !is_new {
             return;
         }
         self.first_connected.get_or_insert(self.now);
-        self.greet(peer, out);
+        self.greet_peer(peer, out);
         self.query_watermarks(peer, out);
         let recent = self.window.slot_at(self.now).0.saturating_sub(1);
         // After a long pause, duties that are over have not been dropped yet.
@@ -400,13 +431,24 @@ impl Engine {
             let now = self.now;
             let agreement = self.agreement(duty);
             agreement.requests.reconnect(peer, now);
-            let wish = agreement.instance.wish().map(|round| PeerMessage::Skip { duty, round });
-            out.extend(wish.map(|message| Output::SendMessage { to: To::Peer(peer), message }));
+            if let Some(round) = agreement.instance.wish() {
+                let message = PeerMessage::Skip { duty, round };
+                out.push(Output::SendMessage { to: To::Peer(peer), message });
+            }
             if duty.slot.0 >= recent {
-                self.drive(duty, qbft::Input::Connected(peer), out);
+                self.step_consensus(duty, qbft::Input::Connected(peer), out);
             }
         }
         self.send_payload_again(peer, out);
         self.send_own_partials_again(recent, peer, out);
+    }
+
+    pub(super) fn handle_peer_disconnected(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
+        self.connected.remove(&peer);
+        self.rollback.trust.note_disconnect(peer);
+        self.clocks.forget(peer);
+        self.beacon.cluster.disconnect(peer);
+        self.presence.disconnect(peer, self.now);
+        self.handle_presence_change(out);
     }
 }

@@ -47,37 +47,47 @@ impl BeaconWatch {
 
     /// Checkpoints are requested when attestations are due, since the slot's block is there by then.
     pub(super) fn survey_at(&self, now: Time, window: &Window) -> Option<Time> {
+        if self.local.len() == 0 {
+            return None;
+        }
         let slot = self.next_survey.max(window.slot_at(now));
-        (self.local.len() > 0).then(|| window.due(Duty::new(slot, DutyKind::Attester)))
+        Some(window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
     /// The review comes when the responses and the peers' reports of them have arrived.
     pub(super) fn review_at(&self, now: Time, window: &Window) -> Option<Time> {
+        if self.local.len() == 0 {
+            return None;
+        }
         let start = window.slot_start(self.next_review.max(window.slot_at(now)));
-        (self.local.len() > 0).then(|| Time(start.0.saturating_add(window.slot_ns() / 4 * 3)))
+        Some(Time(start.0.saturating_add(window.slot_ns() / 4 * 3)))
     }
 }
 
 impl Engine {
-    pub(super) fn head_announced(&mut self, source: BeaconNodeId, head: Head, out: &mut Vec<Output>) {
+    pub(super) fn handle_head_event(&mut self, source: BeaconNodeId, head: Head, out: &mut Vec<Output>) {
         let is_followed = self.beacon.local.note_head(source, head, self.now);
         if self.beacon.local.is_believed(source) {
             self.heads.set(source, head);
         }
         self.rank_beacon_nodes(out);
         if is_followed {
-            out.extend((self.beacon.local.len() > 0).then_some(Output::FollowHead { source, head }));
+            if self.beacon.local.len() > 0 {
+                out.push(Output::FollowHead { source, head });
+            }
             self.follow_head(head, out);
         } else if self.is_first_ranked(source) {
             // A head that is too far ahead to be followed may show that this node's clock is wrong.
             self.clocks.set_head(head.slot);
         }
-        self.inquire_for_attestations(out);
+        self.recheck_open_attestations(out);
     }
 
-    pub(super) fn sync_status(&mut self, source: BeaconNodeId, status: Option<SyncStatus>) {
+    pub(super) fn handle_sync_status(&mut self, source: BeaconNodeId, status: Option<SyncStatus>) {
         self.beacon.local.note_status(source, status, self.now);
-        if let Some(status) = status.filter(|_| self.is_first_ranked(source)) {
+        if let Some(status) = status
+            && self.is_first_ranked(source)
+        {
             self.clocks.set_head(status.head_slot);
         }
     }
@@ -86,7 +96,7 @@ impl Engine {
         self.beacon.ranking.preferred.first().is_none_or(|first| *first == source)
     }
 
-    pub(super) fn surveyed(
+    pub(super) fn handle_checkpoints_response(
         &mut self,
         source: BeaconNodeId,
         slot: Slot,
@@ -95,19 +105,20 @@ impl Engine {
     ) {
         let data = data.filter(|data| !self.beacon.local.may_lack_verdict_on(source, data.beacon_block_root));
         self.beacon.local.note_vote(source, slot, data, self.now);
-        self.votes_changed(out);
+        self.handle_checkpoints_change(out);
     }
 
     /// Acts on the attestation data of a beacon node, or on its failure to give any.
-    pub(super) fn votes_changed(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn handle_checkpoints_change(&mut self, out: &mut Vec<Output>) {
         if self.beacon.local.len() == 0 {
             return;
         }
         let report = self.beacon.local.report(self.now);
-        if self.beacon.cluster.hear(self.config.me, report.clone()) {
+        let has_new_checkpoints = self.beacon.cluster.note_report(self.config.me, report.clone());
+        if has_new_checkpoints {
             self.send_beacon_report(To::All, report, out);
         }
-        self.inquire_for_attestations(out);
+        self.recheck_open_attestations(out);
         let is_in_doubt = |state: &DutyState| {
             matches!(
                 state.permit(),
@@ -119,14 +130,15 @@ impl Engine {
         }
     }
 
-    pub(super) fn beacon_report_arrived(
+    pub(super) fn handle_beacon_report(
         &mut self,
         from: PeerIndex,
         report: BeaconReport,
         out: &mut Vec<Output>,
     ) {
-        if self.beacon.cluster.hear(from, report) && self.config.beacon_nodes.two_clients {
-            self.inquire_for_attestations(out);
+        let has_new_checkpoints = self.beacon.cluster.note_report(from, report);
+        if has_new_checkpoints && self.config.beacon_nodes.two_clients {
+            self.recheck_open_attestations(out);
         }
     }
 
@@ -143,27 +155,33 @@ impl Engine {
         }
     }
 
-    fn inquire_for_attestations(&mut self, out: &mut Vec<Output>) {
+    fn recheck_open_attestations(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             if duty.kind != DutyKind::Attester || !self.is_inquired(duty) {
                 continue;
             }
             let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), self.now);
-            self.withdraw_unless(duty, confirmed, out);
-            self.inquire(duty, out);
+            self.withdraw_unconfirmed_values(duty, confirmed, out);
+            self.advance_inquiry(duty, out);
             // A head that is not followed, or a peer's report, may complete the evidence for another target.
-            self.judge(duty, out);
+            self.judge_open_values(duty, out);
         }
     }
 
     /// Takes back this node's value and its verdicts unless they have the confirmed checkpoints. Otherwise it would prepare them in later
     /// rounds, and short outages of main beacon nodes at different operators could add up to a quorum.
-    fn withdraw_unless(&mut self, duty: Duty, confirmed: Option<Checkpoints>, out: &mut Vec<Output>) {
+    fn withdraw_unconfirmed_values(
+        &mut self,
+        duty: Duty,
+        confirmed: Option<Checkpoints>,
+        out: &mut Vec<Output>,
+    ) {
         let now = self.now;
         let agreement = self.agreement(duty);
         let is_outdated = |data: &AttestationData| Some(Checkpoints::from(data)) != confirmed;
         if agreement.own.attestation.as_ref().is_some_and(is_outdated) {
-            (agreement.own.attestation, agreement.own.value) = (None, None);
+            agreement.own.attestation = None;
+            agreement.own.value = None;
             agreement.ask_again(now);
         }
         let Some(values) = self.duties.agreement(&duty).map(|agreement| &agreement.values) else { return };
@@ -174,7 +192,7 @@ impl Engine {
         };
         for hash in values.iter().filter(is_withdrawn).map(|value| value.hash).collect::<Vec<_>>() {
             self.agreement(duty).values.set_status(&hash, ValueStatus::Waiting);
-            self.drive(duty, qbft::Input::Dismiss(hash), out);
+            self.step_consensus(duty, qbft::Input::Dismiss(hash), out);
         }
     }
 
@@ -182,10 +200,8 @@ impl Engine {
     /// A former target is a wrong vote that earns only the reward for the source. It is taken only from a quorum, since later leaders may
     /// then be unable to propose anything else.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
-        let (Some(agreement), Some(data)) = (self.duties.agreement(&duty), value.content.attestation_data())
-        else {
-            return false;
-        };
+        let Some(agreement) = self.duties.agreement(&duty) else { return false };
+        let Some(data) = value.content.attestation_data() else { return false };
         let checkpoints = Checkpoints::from(data);
         if duty.kind != DutyKind::Attester
             || agreement.own.attestation.as_ref().map(Checkpoints::from) == Some(checkpoints)
@@ -213,8 +229,10 @@ impl Engine {
         agreement.own.has_failed() || self.is_behind() || self.has_outdated_target(agreement)
     }
 
-    /// Whether the epoch's first block has come after this node's attestation data, and a peer may still propose the right target. Peers that
-    /// have it would refuse this node's value, whose proposal doubles its round by the timer. After half a slot that value is better than none.
+    /// Whether the epoch's first block arrived after this node's attestation data, which therefore has the wrong target.
+    ///
+    /// Peers with that block would refuse the data, and proposing it would only double the round's timeout. Half a slot after the
+    /// attestation is due, this returns false, because a wrong target is then better than no attestation.
     pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
         agreement.own.attestation.is_some_and(|own| {
             let due = self.window.due(Duty::new(own.slot, DutyKind::Attester));
@@ -227,26 +245,32 @@ impl Engine {
     /// The checkpoints that this node proposes and prepares in the slot's epoch.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
-        (!self.config.beacon_nodes.two_clients || self.beacon.cluster.remember_if_diverse(confirmed))
-            .then_some(confirmed)
+        if self.config.beacon_nodes.two_clients {
+            // A bug in a single client must not make the cluster vote for the checkpoints of an invalid chain.
+            let is_diverse = self.beacon.cluster.remember_if_diverse(confirmed);
+            if !is_diverse {
+                return None;
+            }
+        }
+        Some(confirmed)
     }
 
-    pub(super) fn survey(&mut self, slot: Slot, out: &mut Vec<Output>) {
+    pub(super) fn request_checkpoints(&mut self, slot: Slot, out: &mut Vec<Output>) {
         for source in self.beacon.local.unasked(slot, self.now) {
             self.beacon.local.note_request(source, slot, self.now);
             out.push(Output::Survey { source, slot });
         }
     }
 
-    pub(super) fn survey_if_due(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn request_checkpoints_if_due(&mut self, out: &mut Vec<Output>) {
         if self.has_fired(EngineTimer::Survey) {
             let slot = self.slot_at(self.now);
             self.beacon.next_survey = Slot(slot.0.saturating_add(1));
-            self.survey(slot, out);
+            self.request_checkpoints(slot, out);
         }
     }
 
-    pub(super) fn review_if_due(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn review_beacon_nodes_if_due(&mut self, out: &mut Vec<Output>) {
         if self.has_fired(EngineTimer::Review) {
             let slot = self.slot_at(self.now);
             self.beacon.next_review = Slot(slot.0.saturating_add(1));
@@ -259,27 +283,32 @@ impl Engine {
         let of_peers = cluster.peers_head_slot(self.config.me);
         let changes = local.review(of_peers, self.now);
         let report = local.report(self.now);
-        cluster.hear(self.config.me, report.clone());
+        cluster.note_report(self.config.me, report.clone());
         let is_split_news = cluster.review(self.window.spec().epoch_of(slot));
         let exposure = Exposure::of(cluster.reports(), self.config.threshold);
         let risks = (exposure.risks.clone(), exposure.lacks_second_client);
-        let is_exposure_news = risks != std::mem::replace(reported_risks, risks.clone());
+        let is_exposure_news = risks != *reported_risks;
+        *reported_risks = risks;
         let overview = Arc::new(Overview {
             local: local.details(of_peers, self.now),
             reports: cluster.reports().to_vec(),
             split: cluster.split().to_vec(),
             exposure,
         });
-        let mut notices = vec![Notice::BeaconNodes(Arc::clone(&overview))];
-        notices
-            .extend(changes.into_iter().map(|(source, condition)| Notice::BeaconNode { source, condition }));
-        notices.extend(is_split_news.then(|| Notice::Split(overview.split.clone())));
-        notices.extend(is_exposure_news.then(|| Notice::Exposure(overview.exposure.clone())));
-        out.extend(notices.into_iter().map(Output::Notice));
+        out.push(Output::Notice(Notice::BeaconNodes(Arc::clone(&overview))));
+        for (source, condition) in changes {
+            out.push(Output::Notice(Notice::BeaconNode { source, condition }));
+        }
+        if is_split_news {
+            out.push(Output::Notice(Notice::Split(overview.split.clone())));
+        }
+        if is_exposure_news {
+            out.push(Output::Notice(Notice::Exposure(overview.exposure.clone())));
+        }
         self.send_beacon_report(To::All, report, out);
         self.rank_beacon_nodes(out);
-        // A beacon node loses its vote by its silence, which no input reports.
-        self.votes_changed(out);
+        // The checkpoints of a silent beacon node stop counting. No input reports silence, so the review has to act on it.
+        self.handle_checkpoints_change(out);
     }
 
     fn rank_beacon_nodes(&mut self, out: &mut Vec<Output>) {

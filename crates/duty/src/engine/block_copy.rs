@@ -23,8 +23,9 @@ impl Engine {
     pub(super) fn plan_to_request_block(&mut self, duty: Duty) {
         if self.unseen_block(duty).is_some() {
             let after = |time: Time, part: i64| Time(time.0.saturating_add(self.window.slot_ns() / part));
-            let at =
-                after(self.now, SPREADING_PART).max(after(self.window.slot_start(duty.slot), EARLIEST_PART));
+            let propagated_at = after(self.now, SPREADING_PART);
+            let earliest = after(self.window.slot_start(duty.slot), EARLIEST_PART);
+            let at = propagated_at.max(earliest);
             self.duties.state(duty).planned = Some((PlannedStep::RequestBlock, at));
         }
     }
@@ -34,20 +35,30 @@ impl Engine {
     pub(super) fn request_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(root) = self.unseen_block(duty).map(|block| block.block_root()) else { return };
         let state = self.duties.state(duty);
-        if !state.is_decided_while_ailing && !std::mem::replace(&mut state.whole_blocks.is_requested, true) {
+        if !state.is_decided_while_unhealthy && !state.whole_blocks.is_requested {
+            state.whole_blocks.is_requested = true;
             let message = PeerMessage::BlockRequest { slot: duty.slot, root };
             out.push(Output::SendMessage { to: To::All, message });
         }
     }
 
-    /// Sends one copy of this node's block when f + 1 peers lack it. Fewer requests may come from liars or from faulty beacon nodes.
-    pub(super) fn block_requested(&mut self, from: PeerIndex, slot: Slot, root: Root, out: &mut Vec<Output>) {
-        let (duty, needed) = (Duty::new(slot, DutyKind::Proposer), qbft::faults(self.config.peers) + 1);
+    /// Sends one copy of this node's block when f + 1 peers lack it.
+    /// Fewer requests may come from Byzantine peers or from faulty beacon nodes.
+    pub(super) fn handle_block_request(
+        &mut self,
+        from: PeerIndex,
+        slot: Slot,
+        root: Root,
+        out: &mut Vec<Output>,
+    ) {
+        let duty = Duty::new(slot, DutyKind::Proposer);
+        let needed = qbft::faults(self.config.peers) + 1;
         let Some(blocks) = self.duties.get_mut(&duty).map(|state| &mut state.whole_blocks) else { return };
         let is_asked_for =
             |own: &&Arc<Proposal>| own.block_root() == root && own.own_payload_root().is_none();
         let Some(own) = blocks.own.as_ref().filter(is_asked_for) else { return };
-        if blocks.requesters.insert(from) && blocks.requesters.len() == needed {
+        let is_new_requester = blocks.requesters.insert(from);
+        if is_new_requester && blocks.requesters.len() == needed {
             let message = PeerMessage::WholeBlock(Arc::clone(own));
             out.push(Output::SendMessage { to: To::Peer(from), message });
             out.push(Output::Notice(Notice::BlockCopied { duty, to: from }));
@@ -55,7 +66,7 @@ impl Engine {
     }
 
     /// Publishes the block that this node has requested, unless it has appeared meanwhile.
-    pub(super) fn whole_block_arrived(
+    pub(super) fn handle_whole_block(
         &mut self,
         from: PeerIndex,
         block: Arc<Proposal>,
@@ -63,7 +74,10 @@ impl Engine {
     ) {
         let duty = Duty::new(block.slot(), DutyKind::Proposer);
         let is_requested = self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_requested);
-        let Some(decided) = self.unseen_block(duty).filter(|_| is_requested) else { return };
+        if !is_requested {
+            return;
+        }
+        let Some(decided) = self.unseen_block(duty) else { return };
         if !decided.is_blinded_form_of(&block) {
             return out.push(Output::Notice(Notice::Fault {
                 peer: from,
@@ -73,16 +87,20 @@ impl Engine {
         }
         self.duties.state(duty).whole_blocks.of_peers.insert(from, block);
         let complete = self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone()));
-        self.complete(duty, complete.collect(), out);
+        self.publish_signatures(duty, complete.collect(), out);
     }
 
     /// The decided block, if its signature is complete, this node lacks its payload, and no beacon node has shown it.
     fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
-        let (state, block) = (self.duties.get(&duty)?, self.decided_block(duty)?);
+        let state = self.duties.get(&duty)?;
+        let block = self.decided_block(duty)?;
         let root = block.block_root();
         let (seat, _) =
             self.view().complete(duty.slot, duty.kind).find(|(_, one)| one.signed.root() == root)?;
         let is_seen = state.signatures.is_published(seat) || self.heads.announced(root).is_some();
-        (needs_payload(block) && !self.has_decided_payload(duty) && !is_seen).then_some(block)
+        if !needs_payload(block) || self.has_decided_payload(duty) || is_seen {
+            return None;
+        }
+        Some(block)
     }
 }

@@ -9,34 +9,37 @@ use super::Engine;
 use crate::{BrakeRecord, Notice, Output, PeerMessage, To};
 
 impl Engine {
-    pub(super) fn slashings_seen(&mut self, slashed: BTreeSet<ValidatorIndex>, out: &mut Vec<Output>) {
-        if self.brake.see(slashed, self.now) {
-            self.brake_changed(out);
+    pub(super) fn handle_seen_slashings(&mut self, slashed: BTreeSet<ValidatorIndex>, out: &mut Vec<Output>) {
+        let has_changed = self.brake.see(slashed, self.now);
+        if has_changed {
+            self.store_and_report_brake(out);
         }
         self.report_slashings(To::All, out);
     }
 
-    pub(super) fn slashings_reported(
+    pub(super) fn handle_reported_slashings(
         &mut self,
         from: PeerIndex,
         slashed: BTreeSet<ValidatorIndex>,
         out: &mut Vec<Output>,
     ) {
-        if self.brake.hear(from, slashed, self.now) {
-            self.brake_changed(out);
+        let has_changed = self.brake.hear(from, slashed, self.now);
+        if has_changed {
+            self.store_and_report_brake(out);
         }
     }
 
-    pub(super) fn brake_read(&mut self, stored: BrakeRecord, out: &mut Vec<Output>) {
-        if self.brake.remember(stored) {
-            self.brake_changed(out);
+    pub(super) fn handle_stored_brake(&mut self, stored: BrakeRecord, out: &mut Vec<Output>) {
+        let has_changed = self.brake.remember(stored);
+        if has_changed {
+            self.store_and_report_brake(out);
         }
         if self.has_withheld && !self.brake.is_engaged() {
-            self.ask_for_withheld(out);
+            self.retry_withheld_permits(out);
         }
     }
 
-    fn brake_changed(&self, out: &mut Vec<Output>) {
+    fn store_and_report_brake(&self, out: &mut Vec<Output>) {
         let record = self.brake.record();
         out.push(Output::StoreBrake(record.clone()));
         out.push(Output::Notice(Notice::Brake(record.open().collect())));

@@ -17,26 +17,26 @@ use crate::{
 const PRIORITIES_PATIENCE_NS: i64 = 6_000_000_000;
 
 impl Engine {
-    pub(super) fn resolved(&mut self, mut duties: EpochDuties, out: &mut Vec<Output>) {
+    pub(super) fn handle_epoch_duties(&mut self, mut duties: EpochDuties, out: &mut Vec<Output>) {
         let epoch = duties.epoch;
         duties.attesters.retain(|duty| self.config.validators.contains_key(&cluster::GroupKey(duty.pubkey)));
         duties.proposers.retain(|duty| self.config.validators.contains_key(&duty.key));
         duties.sync_members.retain(|member| self.config.validators.contains_key(&member.key));
         duties.validators.retain(|_, key| self.config.validators.contains_key(key));
         self.schedule.resolve(&self.window, self.now, duties);
-        if self.beacon.local.are_all_ailing() {
-            self.schedule.note_ailing_source(&self.window, epoch, self.beacon.local.stated_head_slot());
+        if self.beacon.local.are_all_unhealthy() {
+            self.schedule.note_unhealthy_source(&self.window, epoch, self.beacon.local.stated_head_slot());
         }
-        for duty in self.running_in(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
-            self.judge(duty, out);
+        for duty in self.undecided_duties(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
+            self.judge_open_values(duty, out);
         }
         // Clients may have requested the selections of this epoch before its duties were known.
         let spec = self.window.spec();
         let first = spec.first_slot(epoch).0;
         let slots = first.max(self.slot_at(self.now).0)..first.saturating_add(spec.slots_per_epoch);
-        self.subscribe(slots.map(Slot), |_| true, out);
-        self.ask_blocks_again(out);
-        self.answer_what_is_not_ours(out);
+        self.subscribe_aggregators(slots.map(Slot), |_| true, out);
+        self.retry_block_requests(out);
+        self.refuse_foreign_requests(out);
     }
 
     pub(super) fn follow_head(&mut self, head: Head, out: &mut Vec<Output>) {
@@ -44,7 +44,7 @@ impl Engine {
         self.schedule.set_head(&self.window, head);
         self.schedule.time_head(&self.window, self.now);
         // With a new head, the beacon node may now know a missing block or return other data.
-        for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
+        for duty in self.undecided_duties(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;
             let has_outdated_target =
                 self.duties.agreement(&duty).is_some_and(|agreement| self.has_outdated_target(agreement));
@@ -58,32 +58,32 @@ impl Engine {
                 agreement.ask_again(now);
             }
             agreement.ask_now(now);
-            self.judge(duty, out);
+            self.judge_open_values(duty, out);
         }
         self.choose_sync_head(Duty::new(self.slot_at(self.now), DutyKind::SyncMessage), out);
     }
 
-    fn running_in(&self, fits: impl Fn(&Duty, &Window) -> bool) -> Vec<Duty> {
+    fn undecided_duties(&self, fits: impl Fn(&Duty, &Window) -> bool) -> Vec<Duty> {
         let mut running = self.duties.waiting(DutyState::is_agreeing);
         running.retain(|duty| fits(duty, &self.window));
         running
     }
 
     /// Begins a duty of the schedule.
-    pub(super) fn begin(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn begin_duty(&mut self, duty: Duty, out: &mut Vec<Output>) {
         match duty.kind {
             DutyKind::BuilderRegistration if self.config.takes_builders => {
                 out.push(Output::Register(self.window.spec().epoch_of(duty.slot)));
             }
             DutyKind::BuilderRegistration => {}
             // There is nothing to agree on: nodes with the same head sign the same.
-            DutyKind::SyncMessage => self.expect(duty, self.seats(duty), out),
+            DutyKind::SyncMessage => self.expect_seats(duty, self.seats(duty), out),
             DutyKind::Aggregator | DutyKind::SyncContribution => self.begin_aggregating(duty, out),
             DutyKind::PayloadAttestation => self.await_block(duty, out),
             DutyKind::Proposer => {
                 // Proposer preferences are due before the slot. Late ones are of no use, but the operator should learn of the miss.
                 let preferences = Duty::new(duty.slot, DutyKind::ProposerPreferences);
-                self.expect(preferences, self.seats(preferences), out);
+                self.expect_seats(preferences, self.seats(preferences), out);
                 self.begin_agreement(duty, out);
             }
             _ => self.begin_agreement(duty, out),
@@ -114,7 +114,7 @@ impl Engine {
     }
 
     /// Begins to agree on what the priorities have in common. This duty begins with the result of the exchange, not by the schedule.
-    pub(super) fn priorities_exchanged(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
+    pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
             self.begin_agreement(duty, out);
@@ -125,12 +125,12 @@ impl Engine {
     /// Begins to agree on what to sign.
     pub(super) fn begin_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         self.start_agreement(duty, out);
-        self.fetch(duty, out);
-        self.judge(duty, out);
+        self.fetch_own_value(duty, out);
+        self.judge_open_values(duty, out);
     }
 
     fn start_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        self.expect(duty, self.seats(duty), out);
+        self.expect_seats(duty, self.seats(duty), out);
         out.push(Output::Notice(Notice::Started(duty)));
         let now = self.now;
         let agreement = self.agreement(duty);
@@ -138,7 +138,7 @@ impl Engine {
         if agreement.decided.is_none() {
             self.duties.state(duty).phase = Phase::Agreeing;
         }
-        self.drive(duty, qbft::Input::Start, out);
+        self.step_consensus(duty, qbft::Input::Start, out);
     }
 
     /// The seats for which this node would do the duty.
@@ -147,7 +147,7 @@ impl Engine {
     }
 
     /// Requests a value from the local beacon node, unless a request is running or the value would be of no use.
-    pub(super) fn fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn fetch_own_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(request) = self.fetch_request(duty) else { return };
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         let is_of_use = match agreement.decided {
@@ -158,15 +158,18 @@ impl Engine {
         if agreement.started.is_none() || !is_of_use || agreement.own.fetching {
             return;
         }
-        let (now, is_decided) = (self.now, agreement.decided.is_some());
+        let now = self.now;
+        let is_decided = agreement.decided.is_some();
         agreement.own.fetching = true;
         agreement.own.ask_at = None;
         self.duties.state(duty).planned = None;
         if self.is_inquired(duty) && !is_decided {
             self.agreement(duty).own.inquiry.open(now);
-            return self.inquire(duty, out);
+            return self.advance_inquiry(duty, out);
         }
-        if let Some(only) = self.only_beacon_node().filter(|_| duty.kind == DutyKind::Attester) {
+        if duty.kind == DutyKind::Attester
+            && let Some(only) = self.only_beacon_node()
+        {
             self.beacon.local.note_request(only, duty.slot, now);
         }
         self.watch_request(duty);
@@ -174,18 +177,26 @@ impl Engine {
     }
 
     fn only_beacon_node(&self) -> Option<BeaconNodeId> {
-        (self.beacon.local.len() == 1).then_some(BeaconNodeId(0))
+        if self.beacon.local.len() == 1 { Some(BeaconNodeId(0)) } else { None }
     }
 
-    pub(super) fn fetched(&mut self, duty: Duty, value: Value, info: FetchInfo, out: &mut Vec<Output>) {
+    pub(super) fn handle_fetched_value(
+        &mut self,
+        duty: Duty,
+        value: Value,
+        info: FetchInfo,
+        out: &mut Vec<Output>,
+    ) {
         let source = Some(info.source);
-        // As leader this node would spread a value that rests on a block which no execution client has verified.
-        if let Some(block) =
-            value.content.basis().filter(|block| info.is_optimistic && !self.heads.is_verified(*block))
+        // An optimistic block may be invalid. As leader, this node must not propose to attest to it or to build on it.
+        if let Some(block) = value.content.basis()
+            && info.is_optimistic
+            && !self.heads.is_verified(block)
         {
-            let is_alone = self.beacon.local.len() <= 1;
-            out.extend(is_alone.then_some(Output::Notice(Notice::OwnValueOptimistic { duty, block })));
-            return self.fetch_ended(duty, source, None, out);
+            if self.beacon.local.len() <= 1 {
+                out.push(Output::Notice(Notice::OwnValueOptimistic { duty, block }));
+            }
+            return self.finish_fetch(duty, source, None, out);
         }
         let is_final = |data| {
             chain::is_final(data, duty.slot, self.now, &self.window)
@@ -194,19 +205,19 @@ impl Engine {
         if let Content::PayloadAttestation(all) = &value.content
             && !all.values().all(is_final)
         {
-            return self.poll_again(duty);
+            return self.plan_payload_poll(duty);
         }
         if let Content::Proposer { proposal, .. } = &value.content
             && self.is_parent_stale(duty, info.source, proposal.parent_root())
         {
-            return self.fetch_ended(duty, source, None, out);
+            return self.finish_fetch(duty, source, None, out);
         }
         self.appraise_bid(duty, &value.content);
-        self.fetch_ended(duty, source, Some((value, info)), out);
+        self.finish_fetch(duty, source, Some((value, info)), out);
     }
 
     /// Passes the end of a request on to the inquiry that has made it, or else takes it as this node's value or its lack of one.
-    pub(super) fn fetch_ended(
+    pub(super) fn finish_fetch(
         &mut self,
         duty: Duty,
         source: Option<BeaconNodeId>,
@@ -214,7 +225,9 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let source = source.or(self.only_beacon_node());
-        if let Some(source) = source.filter(|_| duty.kind == DutyKind::Attester) {
+        if let Some(source) = source
+            && duty.kind == DutyKind::Attester
+        {
             // A beacon node that has not verified the block confirms nothing, also if another one has.
             let verified = answer.as_ref().filter(|(_, info)| !info.is_optimistic);
             let data = verified.and_then(|(value, _)| value.content.attestation_data()).copied();
@@ -226,20 +239,21 @@ impl Engine {
                 let own = &mut agreement.own;
                 let is_needed = own.inquiry.since.is_some() || own.value.is_none();
                 if let Some(source) = source {
-                    own.inquiry.end(source, answer.filter(|_| is_needed), self.now);
+                    let answer = if is_needed { answer } else { None };
+                    own.inquiry.end(source, answer, self.now);
                 }
-                self.inquire(duty, out);
+                self.advance_inquiry(duty, out);
             }
             (_, Some((value, info))) => self.take_own_value(duty, value, info, out),
-            (_, None) => self.no_value(duty, out),
+            (_, None) => self.handle_failed_fetch(duty, out),
         }
         if duty.kind == DutyKind::Attester {
-            self.votes_changed(out);
+            self.handle_checkpoints_change(out);
         }
     }
 
     /// Plans the next request for the data of a payload attestation.
-    fn poll_again(&mut self, duty: Duty) {
+    fn plan_payload_poll(&mut self, duty: Duty) {
         if let Some(state) = self.duties.get_mut(&duty) {
             let at = chain::next_payload_poll(duty.slot, self.now, &self.window);
             state.planned = Some((PlannedStep::FetchPayloadVote, at));
@@ -279,29 +293,32 @@ impl Engine {
                 agreement.own.votes_since.get_or_insert((agreement.round, now));
             }
         }
-        // A block is requested once, and must not be proposed when the beacon node has caught up.
+        // A lagging beacon node builds on an old parent, so its block would be orphaned. An accepted block is never fetched again,
+        // and this node would still propose it after the beacon node has caught up.
         let is_stale = duty.kind == DutyKind::Proposer && self.is_behind();
-        match self.judgement(duty, &value) {
-            _ if is_stale => self.refuse_own(duty, Reason::StaleParent, out),
-            Judgement::Refuse(reason) => self.refuse_own(duty, reason, out),
+        match self.judge_value(duty, &value) {
+            _ if is_stale => self.refuse_own_value(duty, Reason::StaleParent, out),
+            Judgement::Refuse(reason) => self.refuse_own_value(duty, reason, out),
             Judgement::Accept | Judgement::Wait(_) => {
                 let own = &mut self.agreement(duty).own;
-                (own.value, own.refused) = (Some(value), None);
+                own.value = Some(value);
+                own.refused = None;
                 self.duties.state(duty).whole_blocks.own = info.whole_block;
                 if self.agreement(duty).supply_own_value() {
-                    self.values_completed(duty, out);
+                    self.resend_votes_with_values(duty, out);
                 }
-                self.offer(duty, out);
+                self.propose_if_leader(duty, out);
             }
         }
         self.announce_failures(out);
-        self.hasten(duty, out);
-        self.judge(duty, out);
+        self.apply_fast_rules(duty, out);
+        self.judge_open_values(duty, out);
     }
 
     /// Drops a value of the local beacon node that this node would refuse from a peer, and plans to request another.
-    fn refuse_own(&mut self, duty: Duty, reason: Reason, out: &mut Vec<Output>) {
-        let (now, leader) = (self.now, self.config.me);
+    fn refuse_own_value(&mut self, duty: Duty, reason: Reason, out: &mut Vec<Output>) {
+        let now = self.now;
+        let leader = self.config.me;
         let agreement = self.agreement(duty);
         agreement.own.attestation = None;
         agreement.own.block = None;
@@ -312,29 +329,30 @@ impl Engine {
         out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal: None }));
     }
 
-    pub(super) fn no_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn handle_failed_fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if duty.kind == DutyKind::PayloadAttestation
             && chain::may_block_still_come(duty.slot, self.now, &self.window)
         {
-            return self.poll_again(duty);
+            return self.plan_payload_poll(duty);
         }
         if self.awaits_block(duty) {
             self.duties.state(duty).phase = Phase::WithoutBlock;
-            return self.refuse_what_cannot_come(duty, out);
+            return self.refuse_impossible_requests(duty, out);
         }
         if let Some(agreement) = self.duties.agreement_mut(&duty) {
             agreement.note_answer(duty, self.now);
             agreement.ask_again(self.now);
             self.announce_failures(out);
-            self.hasten(duty, out);
+            self.apply_fast_rules(duty, out);
         }
     }
 
-    pub(super) fn block_checked(
+    pub(super) fn handle_block_check(
         &mut self,
         duty: Duty,
         block: Root,
-        (status, position): (BlockStatus, BlockPosition),
+        status: BlockStatus,
+        position: BlockPosition,
         out: &mut Vec<Output>,
     ) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
@@ -346,25 +364,25 @@ impl Engine {
         if status == BlockStatus::Optimistic && before != Some(status) {
             out.push(Output::Notice(Notice::BlockOptimistic { duty, block }));
         }
-        self.judge(duty, out);
+        self.judge_open_values(duty, out);
     }
 
-    pub(super) fn ask_again_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn retry_beacon_requests_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         if agreement.decided.is_some() || agreement.own.ask_at.is_none_or(|at| self.now < at) {
             return;
         }
         agreement.own.ask_at = None;
-        let is_open = |status: &Option<BlockStatus>| {
-            matches!(status, Some(BlockStatus::Unknown | BlockStatus::Optimistic))
-        };
-        let open = agreement.own.blocks.iter().filter(|(_, status)| is_open(status));
-        out.extend(open.map(|(block, _)| Output::CheckBlock { duty, block: *block }));
+        for (block, status) in &agreement.own.blocks {
+            if matches!(status, Some(BlockStatus::Unknown | BlockStatus::Optimistic)) {
+                out.push(Output::CheckBlock { duty, block: *block });
+            }
+        }
         // A block is fetched once; what may be attested to can change until the round is over.
         let has_block = duty.kind == DutyKind::Proposer && agreement.own.value.is_some();
         if !has_block {
-            self.fetch(duty, out);
+            self.fetch_own_value(duty, out);
         }
-        self.judge(duty, out);
+        self.judge_open_values(duty, out);
     }
 }

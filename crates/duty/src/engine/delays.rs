@@ -59,14 +59,14 @@ impl Engine {
             decided_late: state.times.decided.is_some_and(|at| at.0 >= sign_from),
             permit_late: self.is_permit_late(duty, state.times),
             head_optimistic: is_of_sync_committee && self.schedule.was_optimistic(duty.slot),
-            beacon_nodes_ail: self.beacon.local.are_all_ailing() || lacks_block_of_peers,
+            beacon_nodes_ail: self.beacon.local.are_all_unhealthy() || lacks_block_of_peers,
             duties_in_doubt: match duty.kind {
-                DutyKind::Attester => state.is_decided_while_ailing || seat.is_some_and(is_off_duty),
+                DutyKind::Attester => state.is_decided_while_unhealthy || seat.is_some_and(is_off_duty),
                 DutyKind::Proposer => seat.is_some_and(names_another),
                 _ => false,
             },
             late_shares: seat.map_or(0, late_shares),
-            turned_away: turned_away.or_else(|| self.held_back(duty, &seat?.key)),
+            turned_away: turned_away.or_else(|| self.doppelganger_miss_cause(duty, &seat?.key)),
         }
     }
 
@@ -74,7 +74,8 @@ impl Engine {
     /// beacon node would not have helped, so the block then counts as late only if it came after the deadline.
     fn is_block_late(&self, duty: Duty, times: Times) -> bool {
         let Some(fetched) = times.fetched else { return false };
-        let (due, deadline) = (self.window.due(duty), self.window.deadline(duty));
+        let due = self.window.due(duty);
+        let deadline = self.window.deadline(duty);
         // The block is requested only when the RANDAO reveal is complete.
         let reveal = self.duties.get(&Duty::new(duty.slot, DutyKind::Randao));
         let asked = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
@@ -105,7 +106,7 @@ impl Engine {
             && let Some(state) = self.duties.get_mut(&set.duty)
         {
             for (key, partial) in &set.partials {
-                state.came_late(partial.signed.seat(*key), from);
+                state.note_late_partial(partial.signed.seat(*key), from);
             }
         }
     }

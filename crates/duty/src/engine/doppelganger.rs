@@ -15,7 +15,9 @@ use crate::{DoppelgangerEnd, Duty, DutyKind, Marker, Notice, Output, Partial, Re
 impl Engine {
     /// Tells the doppelganger check, if there is one, whether the node was restored from a backup.
     pub fn restored(mut self, is_restored: bool) -> Engine {
-        self.doppelganger.iter_mut().for_each(|check| check.is_restored = is_restored);
+        if let Some(check) = &mut self.doppelganger {
+            check.is_restored = is_restored;
+        }
         self
     }
 
@@ -25,7 +27,7 @@ impl Engine {
     }
 
     /// The check as the cause of a miss, if it has held back the validator's signature for the duty.
-    pub(super) fn held_back(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
+    pub(super) fn doppelganger_miss_cause(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
         let ended =
             self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
         let refusal = match self.doppelganger.as_ref().map(|check| check.refusal(key)) {
@@ -33,17 +35,26 @@ impl Engine {
             _ => &Refusal::DoppelgangerCheck,
         };
         let reason = self.holds_back(duty.kind).or(ended.map(|(_, reason)| reason))?;
-        Some(MissCause { reason, refusal: (reason == Reason::LedgerRefused).then_some(refusal) })
+        let refusal = if reason == Reason::LedgerRefused { Some(refusal) } else { None };
+        Some(MissCause { reason, refusal })
     }
 
     pub(super) fn advance_doppelganger_check(&mut self, out: &mut Vec<Output>) {
-        let due = self.doppelganger.as_mut().and_then(|check| check.take_due(self.now, &self.window));
-        out.extend(due.map(Output::CheckLiveness));
+        let Some(check) = &mut self.doppelganger else { return };
+        if let Some(epoch) = check.take_due(self.now, &self.window) {
+            out.push(Output::CheckLiveness(epoch));
+        }
     }
 
-    pub(super) fn liveness(&mut self, epoch: Epoch, live: Option<BTreeSet<GroupKey>>, out: &mut Vec<Output>) {
+    pub(super) fn handle_liveness(
+        &mut self,
+        epoch: Epoch,
+        live: Option<BTreeSet<GroupKey>>,
+        out: &mut Vec<Output>,
+    ) {
         let Some(check) = self.doppelganger.as_mut().filter(|check| check.awaits(epoch)) else { return };
-        if check.take_liveness(live.as_ref()) {
+        let is_over = check.take_liveness(live.as_ref());
+        if is_over {
             return self.end_doppelganger_check(DoppelgangerEnd::Quiet, out);
         }
         if let Some(validators) = live.filter(|live| !live.is_empty()) {
@@ -60,11 +71,12 @@ impl Engine {
 
     /// Notes that a peer has sent partial signatures for the duty.
     pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, duty: Duty, out: &mut Vec<Output>) {
-        let faults = qbft::faults(self.config.peers);
-        if duty.kind == DutyKind::Attester
-            && self.is_other(peer)
-            && self.doppelganger.as_mut().is_some_and(|check| check.note_signing_peer(peer, faults))
-        {
+        if duty.kind != DutyKind::Attester || !self.is_other_peer(peer) {
+            return;
+        }
+        let Some(check) = &mut self.doppelganger else { return };
+        let is_over = check.note_signing_peer(peer, qbft::faults(self.config.peers));
+        if is_over {
             self.end_doppelganger_check(DoppelgangerEnd::PeersSign, out);
         }
     }
@@ -75,19 +87,20 @@ impl Engine {
         &mut self,
         peer: PeerIndex,
         duty: Duty,
-        (key, partial): (GroupKey, &Partial),
+        key: GroupKey,
+        partial: &Partial,
         out: &mut Vec<Output>,
     ) {
         let Some(check) = &mut self.doppelganger else { return };
         if duty.kind == DutyKind::Attester && self.jobs.len() < MAX_JOBS && check.samples(peer, duty.slot) {
             let signing_root = partial.signed.signing_root(self.window.spec());
             let item = Verify { key, share: Some(partial.share), signing_root, signature: partial.signature };
-            let job = self.new_job(Job::Share { peer, epoch: self.window.spec().epoch_of(duty.slot) });
+            let job = self.register_job(Job::Share { peer, epoch: self.window.spec().epoch_of(duty.slot) });
             out.push(Output::Verify { job, items: vec![item] });
         }
     }
 
-    pub(super) fn share_verified(
+    pub(super) fn handle_verified_share(
         &mut self,
         peer: PeerIndex,
         epoch: Epoch,
@@ -95,7 +108,11 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let Some(check) = &mut self.doppelganger else { return };
-        if good == [true] && check.note_verified_peer(peer, epoch, self.config.threshold) {
+        if good != [true] {
+            return;
+        }
+        let is_over = check.note_verified_peer(peer, epoch, self.config.threshold);
+        if is_over {
             self.end_doppelganger_check(DoppelgangerEnd::PeersSign, out);
         }
     }
@@ -106,7 +123,7 @@ impl Engine {
         out.push(Output::DeleteMarker(Marker::Doppelganger));
         out.push(Output::Notice(Notice::DoppelgangerCheckEnded(why)));
         if check.is_restored {
-            self.ask_for_withheld(out);
+            self.retry_withheld_permits(out);
         }
     }
 }

@@ -7,6 +7,7 @@ use qbft::Hash;
 
 use super::Engine;
 use crate::agreement::ValueStatus;
+use crate::timers::take_if_due;
 use crate::{Duty, Output, Value};
 
 /// How long to wait for COMMITs after a peer's signatures have arrived. COMMITs are preferred, because they can be passed on as a proof.
@@ -14,19 +15,18 @@ const GRACE_MS: i64 = 250;
 
 impl Engine {
     /// Plans to look at the signatures of a duty that is not decided here.
-    pub(super) fn plan_to_follow(&mut self, duty: Duty) {
+    pub(super) fn plan_to_follow_peers(&mut self, duty: Duty) {
         if self.duties.get(&duty).is_some_and(|state| state.is_agreeing() && !state.signatures.is_empty()) {
             let at = self.now.plus_ms(GRACE_MS);
             self.agreement(duty).follow_at.get_or_insert(at);
         }
     }
 
-    pub(super) fn follow_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn follow_peers_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        if self.agreement(duty).follow_at.take_if(|at| *at <= now).is_some()
-            && let Some(value) = self.decided_by_peers(duty)
-        {
-            self.drive(duty, qbft::Input::Follow(value), out);
+        let is_due = take_if_due(&mut self.agreement(duty).follow_at, now);
+        if is_due && let Some(value) = self.decided_by_peers(duty) {
+            self.step_consensus(duty, qbft::Input::Follow(value), out);
         }
     }
 
@@ -57,6 +57,6 @@ impl Engine {
             Some(ValueStatus::Waiting | ValueStatus::Consulting)
         );
         let is_whole = signed.len() == value.content.signatures();
-        (is_whole && !is_being_checked).then_some(value.hash)
+        if is_whole && !is_being_checked { Some(value.hash) } else { None }
     }
 }

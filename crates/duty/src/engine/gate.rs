@@ -49,7 +49,7 @@ impl Engine {
                 out.extend(signing_refused(duty, &refused));
                 self.duties.state(duty).phase =
                     Phase::Decided(PermitStatus::Denied(refused.into_iter().collect()));
-                self.answer_held(duty, out);
+                self.answer_held_requests(duty, out);
             }
         }
     }
@@ -102,7 +102,7 @@ impl Engine {
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
-            self.ask_for_withheld(out);
+            self.retry_withheld_permits(out);
         }
     }
 
@@ -125,7 +125,7 @@ impl Engine {
             None if local.has_no_opinion(epoch, self.now) => {}
             // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
             None => {
-                self.survey(duty.slot.min(self.slot_at(self.now)), out);
+                self.request_checkpoints(duty.slot.min(self.slot_at(self.now)), out);
                 return Some(Reason::CheckpointsUnconfirmed);
             }
         }
@@ -133,7 +133,7 @@ impl Engine {
     }
 
     /// Retries all requests for permits that the gate has withheld.
-    pub(super) fn ask_for_withheld(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn retry_withheld_permits(&mut self, out: &mut Vec<Output>) {
         self.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
         for duty in self.duties.waiting(is_withheld) {
@@ -148,7 +148,7 @@ impl Engine {
         response: Result<Permit, Refusal>,
         out: &mut Vec<Output>,
     ) {
-        if !matches!(self.permit(duty), Some(PermitStatus::Asked)) {
+        if !matches!(self.permit_status(duty), Some(PermitStatus::Asked)) {
             return;
         }
         match &response {
@@ -170,7 +170,7 @@ impl Engine {
         let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
         status.revoke(&conflicting_keys);
         self.duties.state(duty).phase = Phase::Decided(status);
-        self.answer_held(duty, out);
+        self.answer_held_requests(duty, out);
     }
 
     /// Checks whether this node accepts the validator client's partial signature of `signing_root`.
@@ -191,7 +191,7 @@ impl Engine {
         if let Some(reason) = self.halt_reason() {
             return Err(reason);
         }
-        let Some(permit_status) = self.permit(duty) else { return Err(Reason::NotTheDecidedValue) };
+        let Some(permit_status) = self.permit_status(duty) else { return Err(Reason::NotTheDecidedValue) };
         permit_status.allows(key, signing_root)
     }
 

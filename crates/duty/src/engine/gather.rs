@@ -12,7 +12,7 @@ use crate::partials::Added;
 use crate::{Combination, Duty, DutyFault, DutyKind, JobId, Notice, Output, Partial, PartialSet, Seat, To};
 
 impl Engine {
-    pub(super) fn peer_partials(&mut self, from: PeerIndex, set: PartialSet, out: &mut Vec<Output>) {
+    pub(super) fn handle_peer_partials(&mut self, from: PeerIndex, set: PartialSet, out: &mut Vec<Output>) {
         let duty = set.duty;
         let is_known = usize::from(from.0) < self.config.peers;
         if !is_known || !duty.kind.is_signed() {
@@ -27,16 +27,18 @@ impl Engine {
         let used_up = steps(duty.kind).used_up(self.view(), duty.slot, share_of(from));
         let checks = partials.iter().map(|entry| self.check_partial(from, duty, entry, &used_up));
         let checks: Vec<Result<(), DutyFault>> = checks.collect();
-        let (mut stored, mut faults) = (BTreeSet::new(), Vec::new());
+        let mut stored = BTreeSet::new();
+        let mut faults = Vec::new();
         let mut roots = SigningRoots::new(self.window.spec());
-        let (mut selections, mut sample) = (BTreeMap::new(), None);
+        let mut selections = BTreeMap::new();
+        let mut sample = None;
         for ((key, partial), check) in partials.into_iter().zip(checks) {
             // A refused signature creates no state, because the state of an exit would never expire.
             if let Err(why) = check {
-                note(&mut faults, why);
+                note_fault(&mut faults, why);
                 continue;
             }
-            if let Some(highest) = rollback::reached(&partial.signed) {
+            if let Some(highest) = rollback::watermark_of(&partial.signed) {
                 self.rollback.see(from, key, highest);
                 if sample.is_none() && self.doppelganger.is_some() {
                     sample = Some((key, partial.clone()));
@@ -49,26 +51,28 @@ impl Engine {
             match signatures.add(key, roots.of(&partial.signed), partial) {
                 Added::New => {
                     stored.insert(key);
-                    out.extend(signed_exit(duty, key, share_of(from)));
+                    if duty.kind == DutyKind::Exit {
+                        out.push(Output::Notice(Notice::ExitSigned(key, share_of(from), duty)));
+                    }
                 }
                 Added::Known => {}
-                Added::Conflicting => note(&mut faults, DutyFault::ConflictingPartial),
-                Added::OtherValidator => note(&mut faults, DutyFault::OtherDuty),
+                Added::Conflicting => note_fault(&mut faults, DutyFault::ConflictingPartial),
+                Added::OtherValidator => note_fault(&mut faults, DutyFault::OtherDuty),
             }
         }
         if let Some((key, partial)) = sample {
-            self.sample_share(from, duty, (key, &partial), out);
+            self.sample_share(from, duty, key, &partial, out);
         }
         // Each kind of fault is reported once, however many entries have it.
-        out.extend(faults.into_iter().map(|why| fault(from, duty, why)));
+        out.extend(faults.into_iter().map(|why| fault_notice(from, duty, why)));
         if !stored.is_empty() {
             let count = stored.len();
             out.push(Output::Notice(Notice::PartialsStored { duty, share: share_of(from), count }));
             if !selections.is_empty() {
                 out.push(Output::StoreSelections { from, set: PartialSet { duty, partials: selections } });
             }
-            self.combine(duty, out);
-            self.plan_to_follow(duty);
+            self.combine_partials(duty, out);
+            self.plan_to_follow_peers(duty);
             shown.retain(|proof| stored.contains(&proof.seat.key));
             self.verify_proofs(shown, out);
         }
@@ -101,7 +105,7 @@ impl Engine {
     }
 
     /// Stores this node's verified partial signatures, and sends them to all peers.
-    pub(super) fn add_own(
+    pub(super) fn store_and_send_partials(
         &mut self,
         duty: Duty,
         mut partials: Vec<(GroupKey, Partial)>,
@@ -113,36 +117,43 @@ impl Engine {
         }
         let mut roots = SigningRoots::new(self.window.spec());
         let signatures = &mut self.duties.state(duty).signatures;
-        let mut is_new = |(key, partial): &(GroupKey, Partial)| {
-            signatures.add(*key, roots.of(&partial.signed), partial.clone()) == Added::New
-        };
-        let new: Vec<(GroupKey, Partial)> = partials.into_iter().filter(|one| is_new(one)).collect();
+        let mut new = Vec::new();
+        for (key, partial) in partials {
+            let added = signatures.add(key, roots.of(&partial.signed), partial.clone());
+            if added == Added::New {
+                new.push((key, partial));
+            }
+        }
         if new.is_empty() {
             return;
         }
         out.push(Output::Notice(Notice::PartialsStored { duty, share: self.my_share(), count: new.len() }));
         for (key, partial) in &new {
-            out.extend(signed_exit(duty, *key, partial.share));
-            if let Some(highest) = rollback::reached(&partial.signed) {
+            if duty.kind == DutyKind::Exit {
+                out.push(Output::Notice(Notice::ExitSigned(*key, partial.share, duty)));
+            }
+            if let Some(highest) = rollback::watermark_of(&partial.signed) {
                 self.rollback.note_sent(*key, highest);
             }
         }
-        let head = new
-            .first()
-            .filter(|_| duty.kind == DutyKind::SyncMessage)
-            .map(|(_, partial)| partial.signed.root());
+        let head = match new.first() {
+            Some((_, partial)) if duty.kind == DutyKind::SyncMessage => Some(partial.signed.root()),
+            _ => None,
+        };
         for (place, set) in PartialSet::of(duty, new).into_iter().enumerate() {
             let to = if place == 0 { vec![To::All] } else { self.readers_of_further_sets() };
             out.extend(to.into_iter().map(|to| Output::SendPartials { to, set: set.clone() }));
         }
         // Some clients sign the head of the last event without asking for it, even an optimistic one. Peers take a claim as verified.
-        if let Some(head) = head.filter(|head| self.heads.verdict(*head) != Some(false)) {
+        if let Some(head) = head
+            && self.heads.verdict(head) != Some(false)
+        {
             self.claim_sync_head(duty, head, out);
         }
         if duty.kind == DutyKind::Proposer {
             self.send_payload(duty, out);
         }
-        self.combine(duty, out);
+        self.combine_partials(duty, out);
     }
 
     /// The receivers of a validator's signatures for its second and further subcommittees. An older Charon keeps only the first signature
@@ -172,58 +183,62 @@ impl Engine {
         }
     }
 
-    fn combine(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    fn combine_partials(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let items = state.signatures.ready(self.config.threshold);
         if items.is_empty() {
             return;
         }
         let (seats, items) = items.into_iter().unzip();
-        let job = self.new_job(Job::Combine { duty, seats, since: self.now });
+        let job = self.register_job(Job::Combine { duty, seats, since: self.now });
         out.push(Output::Combine { job, items });
     }
 
     /// Combines the seats' partial signatures again, after a worker has lost the job.
-    pub(super) fn combine_again(&mut self, duty: Duty, seats: &[Seat], out: &mut Vec<Output>) {
+    pub(super) fn combine_partials_again(&mut self, duty: Duty, seats: &[Seat], out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
-        seats.iter().for_each(|seat| state.signatures.give_up_combining(seat));
+        for seat in seats {
+            state.signatures.give_up_combining(seat);
+        }
         if self.now < self.window.deadline(duty) {
-            self.combine(duty, out);
+            self.combine_partials(duty, out);
         }
     }
 
-    pub(super) fn combined(&mut self, job: JobId, outcomes: Vec<Combination>, out: &mut Vec<Output>) {
+    pub(super) fn handle_combinations(
+        &mut self,
+        job: JobId,
+        outcomes: Vec<Combination>,
+        out: &mut Vec<Output>,
+    ) {
         let Some((_, Job::Combine { duty, seats, since })) = self.jobs.remove(&job) else { return };
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let mut complete = Vec::new();
         for (seat, outcome) in seats.into_iter().zip(outcomes) {
             for culprit in &outcome.culprits {
                 let peer = PeerIndex(culprit.number() - 1);
-                out.push(fault(peer, duty, DutyFault::WrongPartial));
+                out.push(fault_notice(peer, duty, DutyFault::WrongPartial));
             }
-            complete.extend(state.signatures.combined(seat, outcome).map(|complete| (seat, complete)));
+            if let Some(signature) = state.signatures.combined(seat, outcome) {
+                complete.push((seat, signature));
+            }
         }
         if !complete.is_empty() {
             let duration_ns = self.now.0 - since.0;
             out.push(Output::Notice(Notice::Aggregated { duty, count: complete.len(), duration_ns }));
-            self.complete(duty, complete, out);
+            self.publish_signatures(duty, complete, out);
         }
-        // Without the culprits there may be another threshold.
-        self.combine(duty, out);
+        // If invalid partial signatures were dropped, the remaining ones may still reach the threshold.
+        self.combine_partials(duty, out);
     }
 }
 
-/// Exits are counted by validator.
-fn signed_exit(duty: Duty, key: GroupKey, share: bls::ShareIndex) -> Option<Output> {
-    (duty.kind == DutyKind::Exit).then_some(Output::Notice(Notice::ExitSigned(key, share, duty)))
-}
-
-fn note(faults: &mut Vec<DutyFault>, why: DutyFault) {
+fn note_fault(faults: &mut Vec<DutyFault>, why: DutyFault) {
     if !faults.contains(&why) {
         faults.push(why);
     }
 }
 
-fn fault(peer: PeerIndex, duty: Duty, why: DutyFault) -> Output {
+fn fault_notice(peer: PeerIndex, duty: Duty, why: DutyFault) -> Output {
     Output::Notice(Notice::Fault { peer, duty, why })
 }

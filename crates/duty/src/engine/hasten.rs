@@ -16,8 +16,8 @@ const BUILD_BUDGET_MS: i64 = 500;
 /// whoever leads in place of a skipped leader can keep the block's fees.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
-/// The least patience with a block that has arrived and is not refused. Without the vote of a Byzantine peer it needs that of the slowest
-/// honest one, whose round trip does not show how long its checks take.
+/// The shortest round timeout once a block has arrived and is not refused. If a Byzantine peer withholds its vote, the quorum needs the
+/// slowest honest peer, whose round trip does not show how long its checks take.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
 /// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
@@ -25,37 +25,37 @@ const BYTE_NS: i64 = 320;
 
 impl Engine {
     /// Applies both rules to the duty's instance. It is called whenever the instance, this node's value or the peers have changed.
-    pub(super) fn hasten(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        if !self.speaks_fast() || self.voting(duty).is_none() {
+    pub(super) fn apply_fast_rules(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if !self.speaks_fast() || self.voting_agreement(duty).is_none() {
             return;
         }
         if self.is_fast() {
             self.agreement(duty).round_timeout.is_on = true;
             self.prepare_own_value(duty, out);
         }
-        self.fit_timer(duty, out);
-        self.skip_if_due(duty, out);
+        self.adjust_qbft_timer(duty, out);
+        self.skip_round_if_due(duty, out);
     }
 
     /// The agreement, if this node is voting in it. While the outputs of a step are being carried out, the instance may be in a later round
-    /// than the agreement, or have decided; nothing is hastened until the agreement has caught up.
-    fn voting(&self, duty: Duty) -> Option<&Agreement> {
+    /// than the agreement, or have decided; neither rule applies until the agreement has caught up.
+    fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
     }
 
-    /// Makes the timer slow while a round needs much more than the timer gives it. Only measured round trips count for that: patience also
-    /// grows while beacon nodes disagree or too few nodes run, and the timer must go on bounding those rounds.
+    /// Switches to the slow QBFT timer while the network is too slow for a round to finish in time. Only measured round trips count. The
+    /// adaptive round timeout also grows while beacon nodes disagree or too few nodes run, and the QBFT timer must still end those rounds.
     ///
-    /// A node also follows f + 1 peers with slow lines. No quorum lacks all of them, and alone it would run ahead of their rounds.
-    fn fit_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let Some(agreement) = self.voting(duty) else { return };
-        let round_timeout_ns = agreement.round_timeout.length_ns(self.round_timeout_with_lines_ns(duty));
+    /// A node also switches if f + 1 peers report slow links. Every quorum includes one of them, so running ahead of them is useless.
+    fn adjust_qbft_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(agreement) = self.voting_agreement(duty) else { return };
+        let round_timeout_ns = agreement.round_timeout.length_ns(self.network_round_timeout_ns(duty));
         let needs_it = round_timeout_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS;
         let peers_need_it = self.presence.with_slow_lines(self.now).count() > qbft::faults(self.config.peers);
         let is_slow = (needs_it || peers_need_it) && self.is_fast();
         if is_slow != agreement.instance.has_slow_timer() {
-            self.drive(duty, qbft::Input::SlowTimer(is_slow), out);
+            self.step_consensus(duty, qbft::Input::SlowTimer(is_slow), out);
         }
     }
 
@@ -73,85 +73,88 @@ impl Engine {
         agreement.own_vote = Some(hash);
         agreement.values.hold(value);
         agreement.values.open_for_judging(&hash);
-        self.drive(duty, qbft::Input::PrepareOwn(hash), out);
-        self.judge(duty, out);
+        self.step_consensus(duty, qbft::Input::PrepareOwn(hash), out);
+        self.judge_open_values(duty, out);
     }
 
     /// Asks the peers to skip the current round if it is hopeless or has taken too long, and otherwise plans when to look again.
-    fn skip_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    fn skip_round_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        if self.voting(duty).is_none_or(|agreement| !agreement.round_timeout.is_on) {
+        if self.voting_agreement(duty).is_none_or(|agreement| !agreement.round_timeout.is_on) {
             return;
         }
         let agreement = self.agreement(duty);
         let since =
             agreement.round_timeout.unchanged_since(agreement.round, agreement.instance.proposal(), now);
         agreement.round_timeout.check_at = None;
-        let Some(agreement) = self.voting(duty).filter(|agreement| agreement.instance.wish().is_none())
+        let Some(agreement) =
+            self.voting_agreement(duty).filter(|agreement| agreement.instance.wish().is_none())
         else {
             return;
         };
-        let (round, leader) = (agreement.round, agreement.leader());
+        let round = agreement.round;
+        let leader = agreement.leader();
         // Hopeless rounds pass within a round trip. They are limited, or an instance that cannot decide would send messages without end.
         let may_hurry = round.number() <= 2 * self.config.peers as u64;
-        let hopeless = self.why_hopeless(duty, agreement).filter(|_| may_hurry);
+        let hopeless = if may_hurry { self.reason_to_skip_round(duty, agreement) } else { None };
         let cause = match (hopeless, self.round_timeout_ends(duty, agreement, since)) {
             (Some(cause), _) => cause,
             (None, Some(end)) if end <= now => SkipCause::PatienceOver,
-            (None, end) => return self.agreement(duty).round_timeout.check_at = end,
+            (None, end) => {
+                self.agreement(duty).round_timeout.check_at = end;
+                return;
+            }
         };
         let Some(target) = self.next_present_round(duty, agreement) else { return };
         if cause == SkipCause::PatienceOver {
             self.agreement(duty).round_timeout.run_out();
         }
         out.push(Output::Notice(Notice::SkipAsked { duty, round, leader, cause }));
-        self.drive(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
+        self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 
-    /// When this node's patience with the current round ends, which has not changed `since`. It does not begin before the local beacon node
-    /// has answered, since the leader's beacon node is probably no faster.
+    /// When this node asks to skip the current round, whose last change was at `since`. The timeout does not start before the local beacon
+    /// node has answered, because the leader's beacon node is probably no faster.
     fn round_timeout_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         let begins = self.round_timeout_begins(duty, agreement, since)?;
-        let ends =
-            Time(begins.0.saturating_add(
-                agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement)),
-            ));
+        let timeout_ns = agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement));
+        let mut ends = Time(begins.0.saturating_add(timeout_ns));
         if duty.kind != DutyKind::Proposer {
             return Some(ends);
         }
-        let for_votes = agreement.has_unrefused_proposal().then(|| begins.plus_ms(BLOCK_VOTES_MS));
-        Some(
-            ends.max(self.window.due(duty).plus_ms(self.build_budget_ms(duty)))
-                .max(for_votes.unwrap_or(ends)),
-        )
+        if agreement.has_unrefused_proposal() {
+            ends = ends.max(begins.plus_ms(BLOCK_VOTES_MS));
+        }
+        let build_deadline = self.window.due(duty).plus_ms(self.build_budget_ms(duty));
+        Some(ends.max(build_deadline))
     }
 
     fn round_timeout_begins(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         Some(since.max(self.window.due(duty)).max(agreement.own.answered_at?))
     }
 
-    /// The patience before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not
+    /// The timeout before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not
     /// show: a full block would otherwise be skipped while it travels, and so would the next leader's.
     fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
-        self.round_timeout_with_lines_ns(duty).saturating_add(sent.saturating_mul(BYTE_NS))
+        self.network_round_timeout_ns(duty).saturating_add(sent.saturating_mul(BYTE_NS))
     }
 
-    fn round_timeout_with_lines_ns(&self, duty: Duty) -> i64 {
+    fn network_round_timeout_ns(&self, duty: Duty) -> i64 {
         match duty.kind {
             DutyKind::Proposer => self.presence.block_round_timeout_ns(self.now),
             _ => self.presence.round_timeout_ns(self.now),
         }
     }
 
-    /// Keeps for the next instance of this kind how much patience the deciding round has needed.
+    /// Keeps for the next instance of this kind how many doublings of the timeout the deciding round has needed.
     pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         let since = agreement.round_timeout.waiting_since(decided);
         if let Some(began) = since.and_then(|since| self.round_timeout_begins(duty, agreement, since)) {
-            let (first_ns, took_ns) =
-                (self.first_round_timeout_ns(duty, agreement), self.now.0.saturating_sub(began.0));
+            let first_ns = self.first_round_timeout_ns(duty, agreement);
+            let took_ns = self.now.0.saturating_sub(began.0);
             self.doublings.insert(duty.kind, agreement.round_timeout.to_remember(first_ns, took_ns));
         }
     }
@@ -172,30 +175,34 @@ impl Engine {
     }
 
     pub(super) fn is_present(&self, node: PeerIndex, duty: Duty, agreement: &Agreement) -> bool {
-        match node == self.config.me {
-            true => !self.cannot_lead(agreement),
-            false => self.presence.is_present(node, duty, self.now),
+        if node == self.config.me {
+            !self.cannot_lead(agreement)
+        } else {
+            self.presence.is_present(node, duty, self.now)
         }
     }
 
     /// Why the current round cannot be expected to decide, if that is known already.
-    fn why_hopeless(&self, duty: Duty, agreement: &Agreement) -> Option<SkipCause> {
+    fn reason_to_skip_round(&self, duty: Duty, agreement: &Agreement) -> Option<SkipCause> {
         if duty.kind.is_leaderless_at_first() && agreement.round == Round::FIRST {
-            return self.is_split(duty, agreement).then_some(SkipCause::ViewsDiffer);
+            return if self.are_prepares_split(duty, agreement) {
+                Some(SkipCause::ViewsDiffer)
+            } else {
+                None
+            };
         }
-        match agreement.instance.proposal().map(|hash| agreement.values.status(&hash)) {
-            None => {
-                (!self.is_present(agreement.leader(), duty, agreement)).then_some(SkipCause::LeaderAbsent)
-            }
-            Some(Some(ValueStatus::Refused(reason))) if !reason.may_mean_behind() => {
-                Some(SkipCause::ValueRefused)
-            }
-            Some(_) => None,
+        let Some(proposal) = agreement.instance.proposal() else {
+            let is_leader_present = self.is_present(agreement.leader(), duty, agreement);
+            return if is_leader_present { None } else { Some(SkipCause::LeaderAbsent) };
+        };
+        match agreement.values.status(&proposal) {
+            Some(ValueStatus::Refused(reason)) if !reason.may_mean_behind() => Some(SkipCause::ValueRefused),
+            _ => None,
         }
     }
 
     /// Whether the PREPAREs differ so much that no value can reach a quorum, even with all present nodes that have not voted yet.
-    fn is_split(&self, duty: Duty, agreement: &Agreement) -> bool {
+    fn are_prepares_split(&self, duty: Duty, agreement: &Agreement) -> bool {
         let votes: BTreeMap<PeerIndex, Hash> = agreement.instance.prepares().collect();
         let support = |hash: &Hash| votes.values().filter(|vote| *vote == hash).count();
         let most = votes.values().map(support).max().unwrap_or(0);

@@ -44,6 +44,17 @@ enum Next {
     Fail,
 }
 
+/// How good a beacon node's attestation data is. The fields are compared in their order, and the greatest rank wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct AttestationRank {
+    is_believed: bool,
+    /// The slot of the block that the data attests to.
+    slot: Slot,
+    is_followed: bool,
+    is_announced: bool,
+    source: Reverse<BeaconNodeId>,
+}
+
 impl Engine {
     /// Whether an inquiry chooses the duty's value among the responses. Otherwise the first response is the value.
     pub(super) fn is_inquired(&self, duty: Duty) -> bool {
@@ -55,13 +66,15 @@ impl Engine {
     }
 
     /// Takes the duty's inquiry as far as it can go now. One that has failed still takes a value that has become usable since.
-    pub(super) fn inquire(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn advance_inquiry(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
-            let Some(agreement) = self.duties.agreement(&duty).filter(|_| self.is_inquired(duty)) else {
+            if !self.is_inquired(duty) {
                 return;
-            };
-            let (inquiry, is_open) = (&agreement.own.inquiry, agreement.own.inquiry.since.is_some());
+            }
+            let Some(agreement) = self.duties.agreement(&duty) else { return };
+            let inquiry = &agreement.own.inquiry;
+            let is_open = agreement.own.inquiry.since.is_some();
             if agreement.decided.is_some() || (!is_open && agreement.own.value.is_some()) {
                 return;
             }
@@ -75,20 +88,21 @@ impl Engine {
                 self.agreement(duty).own.refused = Some(Reason::CheckpointsUnconfirmed);
             }
             match next {
-                Next::Choose(source) => return self.choose(duty, source, out),
+                Next::Choose(source) => return self.choose_response(duty, source, out),
                 _ if !is_open => return,
-                Next::Ask(sources) => self.ask_each(duty, sources, out),
-                Next::WaitUntil(at) => return self.wait_until(duty, at, out),
+                Next::Ask(sources) => self.fetch_from_each(duty, sources, out),
+                Next::WaitUntil(at) => return self.pause_inquiry_until(duty, at, out),
                 Next::Fail => {
                     self.agreement(duty).own.inquiry.close();
-                    return self.no_value(duty, out);
+                    return self.handle_failed_fetch(duty, out);
                 }
             }
         }
     }
 
-    fn ask_each(&mut self, duty: Duty, sources: Vec<BeaconNodeId>, out: &mut Vec<Output>) {
-        let (now, what) = (self.now, steps(duty.kind).fetch(self.view(), duty.slot));
+    fn fetch_from_each(&mut self, duty: Duty, sources: Vec<BeaconNodeId>, out: &mut Vec<Output>) {
+        let now = self.now;
+        let what = steps(duty.kind).fetch(self.view(), duty.slot);
         for source in sources {
             let head = self.beacon.local.head(source).copied();
             let inquiry = &mut self.agreement(duty).own.inquiry;
@@ -106,7 +120,7 @@ impl Engine {
         }
     }
 
-    fn wait_until(&mut self, duty: Duty, at: Time, out: &mut Vec<Output>) {
+    fn pause_inquiry_until(&mut self, duty: Duty, at: Time, out: &mut Vec<Output>) {
         let now = self.now;
         let is_overdue =
             duty.kind == DutyKind::Attester && now >= self.window.due(duty).plus_ms(LAST_RESORT_MS);
@@ -132,16 +146,16 @@ impl Engine {
         if own.answered_at.is_none() {
             own.answered_at = Some(now);
             self.announce_failures(out);
-            self.hasten(duty, out);
+            self.apply_fast_rules(duty, out);
         }
     }
 
-    fn choose(&mut self, duty: Duty, source: BeaconNodeId, out: &mut Vec<Output>) {
+    fn choose_response(&mut self, duty: Duty, source: BeaconNodeId, out: &mut Vec<Output>) {
         let ids = self.beacon.local.ids();
         let inquiry = &mut self.agreement(duty).own.inquiry;
         let others = ids.filter(|id| *id != source).filter_map(|id| inquiry.answer(id)?.1.payload_gwei).max();
         let Some((value, mut info)) = inquiry.choose(source) else { return };
-        // Leaders' bids are held against this value, so one beacon node alone must not be able to raise it.
+        // A leader's bid is compared with this amount. One beacon node that overstates it must not make this node refuse honest blocks.
         info.payload_gwei = info.payload_gwei.map(|claimed| claimed.min(others.unwrap_or(claimed)));
         self.take_own_value(duty, value, info, out);
     }
@@ -149,25 +163,35 @@ impl Engine {
     /// Until the attestation is due only beacon nodes that have announced the slot's block are asked, because the others would name the
     /// block before it, and in an epoch's first slot another target. Then all are asked, and the newest head wins.
     fn next_for_attestation(&self, duty: Duty, inquiry: &Inquiry, confirmed: Option<Checkpoints>) -> Next {
-        let (now, due, local) = (self.now, self.window.due(duty), &self.beacon.local);
+        let now = self.now;
+        let due = self.window.due(duty);
+        let local = &self.beacon.local;
         let data_of = |id: BeaconNodeId| inquiry.answer(id)?.0.content.attestation_data();
         let head_slot = |id: BeaconNodeId| local.head_slot(id).unwrap_or_default().min(duty.slot);
         let rank = |id: BeaconNodeId| {
             let data = data_of(id).filter(|data| Some(Checkpoints::from(*data)) == confirmed)?;
-            self.check_by_itself(duty, &inquiry.answer(id)?.0.content).ok()?;
+            self.check_without_beacon_node(duty, &inquiry.answer(id)?.0.content).ok()?;
             let announced = local.slot_of(data.beacon_block_root);
             // A block that nobody has announced is newer than the last one that its beacon node was seen to have.
             let slot = announced.unwrap_or(Slot(head_slot(id).0.saturating_add(1))).min(duty.slot);
             let is_followed = self.schedule.head().is_some_and(|head| head.root == data.beacon_block_root);
-            Some((local.is_believed(id), slot, is_followed, announced.is_some(), Reverse(id)))
+            Some(AttestationRank {
+                is_believed: local.is_believed(id),
+                slot,
+                is_followed,
+                is_announced: announced.is_some(),
+                source: Reverse(id),
+            })
         };
         let best = local.ids().filter_map(rank).max();
-        if let Some((true, slot, _, true, Reverse(id))) = best
-            && slot == duty.slot
+        if let Some(best) = best
+            && best.is_believed
+            && best.is_announced
+            && best.slot == duty.slot
         {
-            return Next::Choose(id);
+            return Next::Choose(best.source.0);
         }
-        let to_ask = |id: &BeaconNodeId| self.is_to_ask_for_attestation(duty, *id, inquiry, data_of(*id));
+        let to_ask = |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, inquiry, data_of(*id));
         let sources: Vec<BeaconNodeId> = local.ids().filter(to_ask).collect();
         if !sources.is_empty() && inquiry.since.is_some() {
             return Next::Ask(sources);
@@ -175,20 +199,19 @@ impl Engine {
         if now < due {
             return Next::WaitUntil(due.min(now.plus_ms(PAUSE_MS)));
         }
-        let Some((is_believed, slot, _, _, Reverse(id))) = best else {
+        let Some(AttestationRank { is_believed, slot, source: Reverse(id), .. }) = best else {
+            if inquiry.running().any(|(id, _)| local.answers(id, now)) {
+                return Next::WaitUntil(now.plus_ms(PAUSE_MS));
+            }
             let spares: Vec<BeaconNodeId> = local.ids().filter(|id| inquiry.request(*id).is_none()).collect();
-            return match inquiry.running().any(|(id, _)| local.answers(id, now)) {
-                true => Next::WaitUntil(now.plus_ms(PAUSE_MS)),
-                false if spares.is_empty() => Next::Fail,
-                false => Next::Ask(spares),
-            };
+            return if spares.is_empty() { Next::Fail } else { Next::Ask(spares) };
         };
         let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
             let newer_by = head_slot(other).0.saturating_sub(slot.0);
             let patience_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
             let is_better =
                 local.is_believed(other) && local.answers(other, now) && (newer_by > 0 || !is_believed);
-            is_better.then(|| asked_at.plus_ms(patience_ms))
+            if is_better { Some(asked_at.plus_ms(patience_ms)) } else { None }
         };
         match inquiry.running().filter_map(awaited_until).filter(|until| now < *until).min() {
             Some(until) => Next::WaitUntil(until),
@@ -196,7 +219,7 @@ impl Engine {
         }
     }
 
-    fn is_to_ask_for_attestation(
+    fn should_fetch_attestation(
         &self,
         duty: Duty,
         id: BeaconNodeId,
@@ -225,13 +248,14 @@ impl Engine {
     /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a
     /// moment longer than the first of them has taken.
     fn next_for_block(&self, duty: Duty, inquiry: &Inquiry) -> Next {
-        let (now, local) = (self.now, &self.beacon.local);
+        let now = self.now;
+        let local = &self.beacon.local;
         let ranking = local.ranking();
         let unasked = |ids: &[BeaconNodeId]| -> Vec<BeaconNodeId> {
             ids.iter().copied().filter(|id| inquiry.request(*id).is_none()).collect()
         };
         let ranked = || ranking.preferred.iter().chain(&ranking.reserve).copied();
-        let valid = |id: BeaconNodeId| Some((id, self.candidate(duty, inquiry.answer(id)?)?));
+        let valid = |id: BeaconNodeId| Some((id, self.block_candidate(duty, inquiry.answer(id)?)?));
         let is_fit = |id: BeaconNodeId| {
             ranking.preferred.contains(&id) && local.is_believed(id) && local.is_current(id)
         };
@@ -256,7 +280,7 @@ impl Engine {
         if let Some(chosen) = choose(&fit).or_else(|| choose(&unfit)) {
             return chosen;
         }
-        // One after the other, so that a worse beacon node does not win by being quick.
+        // The reserve beacon nodes are asked one at a time, so that a worse beacon node does not win by being quick.
         let mut reserve = unasked(&ranking.reserve);
         reserve.retain(|id| !ranking.contradicted.contains(id));
         let latest = inquiry.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
@@ -264,7 +288,7 @@ impl Engine {
             (Some(until), _) => Next::WaitUntil(until),
             (None, Some(next)) => Next::Ask(vec![*next]),
             (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(PAUSE_MS)),
-            // A refused block is taken, so that it is refused with its reason.
+            // Only unacceptable blocks are left. Choosing one gets it refused with a reason that the operator sees.
             (None, None) => {
                 ranked().find(|id| inquiry.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)
             }
@@ -281,7 +305,7 @@ impl Engine {
     }
 
     /// The block as a candidate, unless this node would refuse it from a peer.
-    fn candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
+    fn block_candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
         let Content::Proposer { proposal, .. } = &value.content else { return None };
         let bid_gwei = self.duties.agreement(&duty)?.bid_gwei(proposal);
         let own = judge::OwnBlock::of(proposal, bid_gwei, info);
@@ -293,7 +317,7 @@ impl Engine {
             payload_gwei: own.pays_gwei,
             consensus_gwei: info.consensus_gwei,
         };
-        match self.judgement(duty, value) {
+        match self.judge_value(duty, value) {
             // The beacon node that has built on the parent knows it, whatever others have said.
             Judgement::Refuse(reason) if reason != Reason::ParentUnknown => None,
             _ => Some(candidate),

@@ -12,10 +12,10 @@ const LONGEST_STAY_MS: i64 = 4_000;
 
 impl Engine {
     /// The node goes on voting and signing. Its status only tells the peers to wait for no round that it leads.
-    pub(super) fn leave(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn begin_leaving(&mut self, out: &mut Vec<Output>) {
         self.leaves_since.get_or_insert(self.now);
         if self.speaks_fast() {
-            self.announce(out);
+            self.broadcast_status(out);
         }
     }
 
@@ -27,10 +27,9 @@ impl Engine {
             state.is_some_and(|state| state.expected().any(|(_, is_done)| !is_done))
         };
         let is_proposing = is_open(DutyKind::Proposer) || is_open(DutyKind::Payload);
-        has_stayed(if is_proposing && !self.connected.is_empty() {
-            LONGEST_STAY_MS
-        } else {
-            SHORTEST_STAY_MS
-        })
+        if is_proposing && !self.connected.is_empty() {
+            return has_stayed(LONGEST_STAY_MS);
+        }
+        has_stayed(SHORTEST_STAY_MS)
     }
 }

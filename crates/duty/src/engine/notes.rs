@@ -7,7 +7,9 @@ use crate::permit::PermitStatus;
 impl Engine {
     /// The first cache or note that the engine's state does not bear out.
     pub fn stale_note(&self) -> Option<&'static str> {
-        let (mut is_braked, mut is_withheld, mut runs_twice) = (false, false, false);
+        let mut is_braked = false;
+        let mut is_withheld = false;
+        let mut runs_twice = false;
         for (_, state) in self.duties.iter() {
             if let Some(PermitStatus::Withheld(reason)) = state.permit() {
                 is_braked |= *reason == Reason::Brake;

@@ -29,9 +29,10 @@ impl Engine {
     /// Sends the envelope to all peers, once, if this node has built the decided block. The caller waits until this node's signature of the
     /// block has left, because the envelope would delay it on the uplink.
     pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        if let Some(message) = self.own_payload(duty)
-            && !std::mem::replace(&mut self.duties.state(duty).whole_blocks.is_sent, true)
-        {
+        let Some(message) = self.own_payload(duty) else { return };
+        let blocks = &mut self.duties.state(duty).whole_blocks;
+        if !blocks.is_sent {
+            blocks.is_sent = true;
             out.push(Output::SendMessage { to: To::All, message });
         }
     }
@@ -39,15 +40,16 @@ impl Engine {
     /// Sends the envelope of the current slot again to a peer that has connected.
     pub(super) fn send_payload_again(&self, peer: PeerIndex, out: &mut Vec<Output>) {
         let duty = Duty::new(self.slot_at(self.now), DutyKind::Proposer);
-        let message = self
-            .own_payload(duty)
-            .filter(|_| self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_sent));
-        out.extend(message.map(|message| Output::SendMessage { to: To::Peer(peer), message }));
+        let was_sent = self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_sent);
+        if was_sent && let Some(message) = self.own_payload(duty) {
+            out.push(Output::SendMessage { to: To::Peer(peer), message });
+        }
     }
 
     fn own_payload(&self, duty: Duty) -> Option<PeerMessage> {
         let whole = self.duties.get(&duty)?.whole_blocks.own_of(self.decided_block(duty)?)?;
-        whole.own_payload_root().map(|_| PeerMessage::Payload(Arc::clone(whole)))
+        let has_envelope = whole.own_payload_root().is_some();
+        if has_envelope { Some(PeerMessage::Payload(Arc::clone(whole))) } else { None }
     }
 
     pub(super) fn decided_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
@@ -62,7 +64,12 @@ impl Engine {
         whole.is_some_and(|(state, decided)| state.whole_blocks.whole_of(decided).is_some())
     }
 
-    pub(super) fn payload_arrived(&mut self, from: PeerIndex, block: Arc<Proposal>, out: &mut Vec<Output>) {
+    pub(super) fn handle_peer_payload(
+        &mut self,
+        from: PeerIndex,
+        block: Arc<Proposal>,
+        out: &mut Vec<Output>,
+    ) {
         let duty = Duty::new(block.slot(), DutyKind::Proposer);
         if self.view().fork(duty.slot) < Fork::Gloas || self.has_decided_payload(duty) {
             return;
@@ -88,11 +95,17 @@ impl Engine {
     }
 
     /// Answers the validator client's request for the envelope, or holds the request until the envelope has arrived.
-    pub(super) fn ask_payload(&mut self, request: RequestId, slot: Slot, block: Root, out: &mut Vec<Output>) {
+    pub(super) fn serve_payload(
+        &mut self,
+        request: RequestId,
+        slot: Slot,
+        block: Root,
+        out: &mut Vec<Output>,
+    ) {
         let duty = Duty::new(slot, DutyKind::Payload);
         match kinds::decided_payload(self.view(), slot, block) {
             Err(Reason::LeaderDidNotPublish) if self.now < self.window.answer_by(duty) => {
-                self.hold(duty, request, Question::Payload { slot, block }, out);
+                self.hold_request(duty, request, Question::Payload { slot, block }, out);
             }
             payload => out.push(Output::Answer {
                 request,
@@ -103,7 +116,7 @@ impl Engine {
 
     fn answer_payload_requests(&mut self, slot: Slot, out: &mut Vec<Output>) {
         for (request, question) in self.duties.release(Duty::new(slot, DutyKind::Payload)) {
-            self.ask(request, question, out);
+            self.serve_request(request, question, out);
         }
     }
 }

@@ -50,21 +50,29 @@ impl Engine {
             signature: complete.signature,
         };
         let items = proofs.iter().map(verify).collect();
-        let job = self.new_job(Job::Proofs(proofs));
+        let job = self.register_job(Job::Proofs(proofs));
         out.push(Output::Verify { job, items });
     }
 
-    pub(super) fn proofs_verified(&mut self, proofs: Vec<ShownProof>, good: &[bool], out: &mut Vec<Output>) {
+    pub(super) fn handle_verified_proofs(
+        &mut self,
+        proofs: Vec<ShownProof>,
+        good: &[bool],
+        out: &mut Vec<Output>,
+    ) {
         let mut complete: BTreeMap<Duty, Vec<(Seat, Complete)>> = BTreeMap::new();
-        for (proof, _) in proofs.into_iter().zip(good).filter(|(_, good)| **good) {
+        for (proof, is_valid) in proofs.into_iter().zip(good) {
             let ShownProof { duty, seat, complete: proof } = proof;
-            let is_alive = self.window.admits(duty, self.now);
-            if is_alive && self.duties.state(duty).signatures.learn(seat, &proof) {
+            if !is_valid || !self.window.admits(duty, self.now) {
+                continue;
+            }
+            let is_new = self.duties.state(duty).signatures.learn(seat, &proof);
+            if is_new {
                 complete.entry(duty).or_default().push((seat, proof));
             }
         }
         for (duty, proofs) in complete {
-            self.complete(duty, proofs, out);
+            self.publish_signatures(duty, proofs, out);
         }
     }
 }
@@ -73,11 +81,13 @@ impl Engine {
 fn selection_in(signed: &Signed) -> Option<(Signed, SignatureBytes)> {
     match signed {
         Signed::Aggregate(message) => {
-            let (slot, validator) = (message.data().slot, message.aggregator_index());
+            let slot = message.data().slot;
+            let validator = message.aggregator_index();
             Some((Signed::CommitteeSelection { slot, validator }, message.selection_proof()))
         }
         Signed::Contribution(message) => {
-            let (slot, subcommittee_index) = (message.slot(), message.subcommittee_index());
+            let slot = message.slot();
+            let subcommittee_index = message.subcommittee_index();
             let data = SyncAggregatorSelectionData { slot, subcommittee_index };
             let validator = message.aggregator_index();
             Some((Signed::SyncSelection { data, validator }, message.selection_proof()))

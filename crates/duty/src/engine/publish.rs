@@ -7,7 +7,12 @@ use crate::{Content, Duty, DutyKind, Output, Seat, Signed};
 
 impl Engine {
     /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
-    pub(super) fn complete(&mut self, duty: Duty, complete: Vec<(Seat, Complete)>, out: &mut Vec<Output>) {
+    pub(super) fn publish_signatures(
+        &mut self,
+        duty: Duty,
+        complete: Vec<(Seat, Complete)>,
+        out: &mut Vec<Output>,
+    ) {
         self.note_time(duty, |times| &mut times.complete);
         let seats: Vec<Seat> = complete.iter().map(|(seat, _)| *seat).collect();
         let publications = steps(duty.kind).publications(self.view(), duty.slot, complete);
@@ -15,23 +20,27 @@ impl Engine {
         match duty.kind {
             DutyKind::Randao => {
                 let proposing = Duty::new(duty.slot, DutyKind::Proposer);
-                self.fetch(proposing, out);
-                self.judge(proposing, out);
+                self.fetch_own_value(proposing, out);
+                self.judge_open_values(proposing, out);
             }
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
-                seats.iter().for_each(|seat| self.done(duty, *seat, out));
-                let proofs: Vec<_> = seats.iter().map(|seat| (duty, *seat)).collect();
-                self.selections_complete(&proofs, out);
-                if duty.kind == DutyKind::PrepareAggregator {
-                    self.subscribe([duty.slot], |seat| seats.contains(seat), out);
+                for seat in &seats {
+                    self.mark_done(duty, *seat, out);
                 }
-                self.proved(duty, out);
+                let proofs: Vec<_> = seats.iter().map(|seat| (duty, *seat)).collect();
+                self.answer_completed_selections(&proofs, out);
+                if duty.kind == DutyKind::PrepareAggregator {
+                    self.subscribe_aggregators([duty.slot], |seat| seats.contains(seat), out);
+                }
+                self.aggregate_after_selection(duty, out);
             }
             DutyKind::Proposer => {
                 self.send_payload(duty, out);
                 self.plan_to_request_block(duty);
             }
-            DutyKind::SyncMessage => self.resume(Duty::new(duty.slot, DutyKind::SyncContribution), out),
+            DutyKind::SyncMessage => {
+                self.resume_aggregating(Duty::new(duty.slot, DutyKind::SyncContribution), out)
+            }
             _ => {}
         }
     }
@@ -48,7 +57,7 @@ impl Engine {
         let complete = self.view().complete(duty.slot, duty.kind).filter(|(_, one)| is_unpublished(one));
         let complete: Vec<(Seat, Complete)> = complete.map(|(seat, one)| (*seat, one.clone())).collect();
         if !complete.is_empty() {
-            self.complete(duty, complete, out);
+            self.publish_signatures(duty, complete, out);
         } else if self.view().complete(duty.slot, duty.kind).next().is_some() {
             self.send_payload(duty, out);
         }
@@ -58,9 +67,13 @@ impl Engine {
     /// before a reorganisation. A slot has one block, so it is expected and reported once.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
-        if self.is_ours(&key) && self.duties.state(duty).reassign(key.into()) {
+        if !self.is_ours(&key) {
+            return;
+        }
+        let is_reassigned = self.duties.state(duty).reassign(key.into());
+        if is_reassigned {
             // The block may be published already.
-            self.expect(duty, vec![key.into()], out);
+            self.expect_seats(duty, vec![key.into()], out);
         }
     }
 
@@ -72,30 +85,38 @@ impl Engine {
         }
         self.duties.state(duty).lacks_envelope =
             !self.has_decided_payload(Duty::new(duty.slot, DutyKind::Proposer));
-        self.expect(duty, seats, out);
+        self.expect_seats(duty, seats, out);
         let complete: Vec<(Seat, Complete)> =
             self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone())).collect();
         if !complete.is_empty() {
-            self.complete(duty, complete, out);
+            self.publish_signatures(duty, complete, out);
         }
     }
 
-    pub(super) fn published(&mut self, duty: Duty, seats: &[Seat], accepted: bool, out: &mut Vec<Output>) {
-        for seat in seats.iter().filter(|_| accepted) {
+    pub(super) fn handle_publication_result(
+        &mut self,
+        duty: Duty,
+        seats: &[Seat],
+        accepted: bool,
+        out: &mut Vec<Output>,
+    ) {
+        if !accepted {
+            return;
+        }
+        for seat in seats {
             if let Some(state) = self.duties.get_mut(&duty) {
                 state.signatures.publish(seat);
             }
-            self.done(duty, *seat, out);
+            self.mark_done(duty, *seat, out);
         }
     }
 
     /// Marks the seat's duty as done, and reports that the first time.
-    pub(super) fn done(&mut self, duty: Duty, seat: Seat, out: &mut Vec<Output>) {
+    pub(super) fn mark_done(&mut self, duty: Duty, seat: Seat, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
-        if state.done(&seat)
-            && let Some(state) = self.duties.get(&duty)
-        {
-            out.push(self.report(duty, state, seat, None));
+        let is_newly_done = state.mark_done(&seat);
+        if is_newly_done && let Some(state) = self.duties.get(&duty) {
+            out.push(self.duty_report(duty, state, seat, None));
         }
     }
 }

@@ -22,12 +22,13 @@ impl Engine {
         let slashed: BTreeSet<_> =
             self.brake.slashed().filter_map(|index| self.schedule.key_of(index)).collect();
         for (seat, _) in state.expected().filter(|(_, done)| !done) {
-            let cause = match slashed.contains(&seat.key) {
-                true => Reason::ValidatorSlashed.into(),
-                false => miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat)),
+            let cause = if slashed.contains(&seat.key) {
+                Reason::ValidatorSlashed.into()
+            } else {
+                miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat))
             };
             missed.insert(cause.reason);
-            out.push(self.report(duty, state, *seat, Some(cause)));
+            out.push(self.duty_report(duty, state, *seat, Some(cause)));
         }
         out.push(Output::Notice(Notice::Closed(self.tally(duty, state, missed))));
         if let Some(state) = self.duties.get_mut(&duty) {
@@ -49,7 +50,7 @@ impl Engine {
         tally
     }
 
-    pub(super) fn report(
+    pub(super) fn duty_report(
         &self,
         duty: Duty,
         state: &DutyState,
@@ -61,8 +62,8 @@ impl Engine {
         let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
         let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
         let absent = absent.filter(is_absent).collect();
-        let (missed, refusal) =
-            (cause.map(|cause| cause.reason), cause.and_then(|cause| cause.refusal).cloned());
+        let missed = cause.map(|cause| cause.reason);
+        let refusal = cause.and_then(|cause| cause.refusal).cloned();
         Output::Notice(Notice::Over(DutyReport {
             duty,
             key: seat.key,

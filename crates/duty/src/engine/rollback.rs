@@ -17,11 +17,14 @@ use crate::{
 pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackCheck {
     let others = config.peers.saturating_sub(1);
     let size = ClusterSize { others, faults: qbft::faults(config.peers) };
-    let reason = match () {
-        () if now < window.slot_start(Slot(0)) => Some(TrustReason::BeforeGenesis),
-        () if others == 0 => Some(TrustReason::Alone),
-        () if config.trusts_ledger => Some(TrustReason::Operator),
-        () => None,
+    let reason = if now < window.slot_start(Slot(0)) {
+        Some(TrustReason::BeforeGenesis)
+    } else if others == 0 {
+        Some(TrustReason::Alone)
+    } else if config.trusts_ledger {
+        Some(TrustReason::Operator)
+    } else {
+        None
     };
     let id = InstanceId { began: now, nonce: config.nonce };
     RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window)
@@ -47,9 +50,11 @@ pub(super) fn observes_until(
 impl Engine {
     /// Restores what a former process of this node had seen of its peers.
     pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
-        memory.seen.retain(|peer, _| self.is_other(*peer));
-        memory.linked.retain(|peer, _| self.is_other(*peer));
-        memory.seen.values_mut().for_each(|seen| seen.retain(|key, _| self.is_ours(key)));
+        memory.seen.retain(|peer, _| self.is_other_peer(*peer));
+        memory.linked.retain(|peer, _| self.is_other_peer(*peer));
+        for seen in memory.seen.values_mut() {
+            seen.retain(|key, _| self.is_ours(key));
+        }
         self.rollback.restore_memory(memory, self.window.slot_ns());
         self
     }
@@ -64,18 +69,18 @@ impl Engine {
         self.rollback.all_seen()
     }
 
-    pub(super) fn is_other(&self, peer: PeerIndex) -> bool {
+    pub(super) fn is_other_peer(&self, peer: PeerIndex) -> bool {
         usize::from(peer.0) < self.config.peers && peer != self.config.me
     }
 
-    pub(super) fn watermark_query(
+    pub(super) fn handle_watermark_query(
         &mut self,
         from: PeerIndex,
         id: WatermarkQueryId,
         query: &WatermarkQuery,
         out: &mut Vec<Output>,
     ) {
-        if !self.is_other(from) {
+        if !self.is_other_peer(from) {
             return;
         }
         self.rollback.hear(from, query, self.now);
@@ -98,8 +103,13 @@ impl Engine {
         out.extend(over.map(|peer| Output::Notice(Notice::PeerRunsOnce(*peer))));
     }
 
-    pub(super) fn watermark_reply(&mut self, from: PeerIndex, reply: WatermarkReply, out: &mut Vec<Output>) {
-        if !self.is_other(from) {
+    pub(super) fn handle_watermark_reply(
+        &mut self,
+        from: PeerIndex,
+        reply: WatermarkReply,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.is_other_peer(from) {
             return;
         }
         let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
@@ -109,33 +119,40 @@ impl Engine {
         self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
-            // Peers take partial signatures from one slot ahead.
-            let present = self.present(1);
-            if self.rollback.take_claims(from, seen, present, self.now) {
+            // Peers accept partial signatures for the next slot, so an honest peer's watermarks can be one slot ahead.
+            let present = self.chain_time_after(1);
+            let has_false_claims = self.rollback.take_claims(from, seen, present, self.now);
+            if has_false_claims {
                 out.push(Output::Notice(Notice::FalseWatermarks(from)));
             }
         }
     }
 
-    pub(super) fn watermarks_unsupported(&mut self, peer: PeerIndex) {
-        if self.is_other(peer) {
+    pub(super) fn handle_unsupported_watermarks(&mut self, peer: PeerIndex) {
+        if self.is_other_peer(peer) {
             self.rollback.trust.mark_unsupported(peer);
         }
     }
 
     /// The slot that lies `slots` after the current one, and its epoch.
-    pub(super) fn present(&self, slots: u64) -> ChainTime {
+    pub(super) fn chain_time_after(&self, slots: u64) -> ChainTime {
         let slot = Slot(self.window.slot_at(self.now).0.saturating_add(slots));
         ChainTime { epoch: self.window.spec().epoch_of(slot), slot }
     }
 
-    pub(super) fn fast_forwarded(&mut self, behind: Result<Vec<Behind>, Refusal>, out: &mut Vec<Output>) {
+    pub(super) fn handle_raised_floors(
+        &mut self,
+        behind: Result<Vec<Behind>, Refusal>,
+        out: &mut Vec<Output>,
+    ) {
         let Found { behind, claimants } =
             self.rollback.trust.finish_raising(behind.ok(), self.now, &self.window);
         if behind.is_empty() {
             return;
         }
-        behind.iter().for_each(|one| self.rollback.note_foreign(one.key, one.seen.beyond(one.ledger)));
+        for one in &behind {
+            self.rollback.note_foreign(one.key, one.seen.beyond(one.ledger));
+        }
         self.revoke_conflicting_permits(&behind.iter().map(|one| one.key).collect());
         let highest =
             |all: &mut dyn Iterator<Item = Watermark>| all.fold(Watermark::default(), Watermark::raised_to);
@@ -154,19 +171,21 @@ impl Engine {
     /// Sends queries that are due, raises the ledger's floors, and decides whether signing may begin or must end.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
         if self.rollback.poll_query_timer(self.now, &self.window) {
-            self.query_all(out);
+            self.query_all_watermarks(out);
         }
         self.update_own_duplicates(out);
         if self.rollback.own_duplicates.runs_twice() {
             self.rollback.trust.note_other_process();
         }
-        let (now, window, trust, time) = (self.now, &self.window, &mut self.rollback.trust, &mut self.clocks);
-        if let Some(reason) = trust.settle(time, now, window) {
+        let now = self.now;
+        let window = &self.window;
+        let trust = &mut self.rollback.trust;
+        if let Some(reason) = trust.settle(&mut self.clocks, now, window) {
             out.push(Output::DeleteMarker(Marker::AfterCharon));
             out.push(Output::Notice(Notice::LedgerTrusted(reason)));
         }
-        // If the local clock were wrong, a Byzantine peer could raise the floors to any epoch.
-        if time.is_plausible(qbft::faults(self.config.peers), window)
+        // If the local clock were wrong, a Byzantine peer could raise the ledger's floors to a distant epoch, and so stop all signing.
+        if self.clocks.is_plausible(qbft::faults(self.config.peers), window)
             && let Some(floors) = trust.take_floors(self.config.validators.keys().copied(), now, window)
         {
             out.push(Output::FastForward(floors));
@@ -175,15 +194,19 @@ impl Engine {
     }
 
     /// Peers that do not speak the protocol are not queried until they connect again.
-    fn query_all(&self, out: &mut Vec<Output>) {
-        let speaking = self.connected.iter().filter(|peer| !self.rollback.trust.lacks_support(**peer));
-        speaking.for_each(|peer| self.query_watermarks(*peer, out));
+    fn query_all_watermarks(&self, out: &mut Vec<Output>) {
+        for peer in &self.connected {
+            if !self.rollback.trust.lacks_support(*peer) {
+                self.query_watermarks(*peer, out);
+            }
+        }
     }
 
     fn update_own_duplicates(&mut self, out: &mut Vec<Output>) {
         let was_newer = self.rollback.own_duplicates.forbids_signing();
         let Some(status) = self.rollback.own_duplicates.update(self.now) else { return };
-        let (peers, other) = (self.rollback.own_duplicates.reporters(), self.rollback.own_duplicates.other());
+        let peers = self.rollback.own_duplicates.reporters();
+        let other = self.rollback.own_duplicates.other();
         out.push(Output::Notice(Notice::RunsTwice { status, peers, other }));
         match status {
             // The other process has signed messages that this process's ledger lacks.
@@ -193,7 +216,7 @@ impl Engine {
         }
         if was_newer {
             self.rollback.trust.doubt(self.now);
-            self.query_all(out);
+            self.query_all_watermarks(out);
         }
     }
 
@@ -201,7 +224,7 @@ impl Engine {
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
         let is_changed = self.rollback.poll_clearance_change();
         if is_changed && self.has_withheld {
-            self.ask_for_withheld(out);
+            self.retry_withheld_permits(out);
         }
     }
 
@@ -225,7 +248,7 @@ impl Engine {
 }
 
 /// The watermark of a slashable message; none for any other message.
-pub(super) fn reached(signed: &Signed) -> Option<Watermark> {
+pub(super) fn watermark_of(signed: &Signed) -> Option<Watermark> {
     slashable(signed).map(Watermark::of)
 }
 

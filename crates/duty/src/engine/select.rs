@@ -14,12 +14,12 @@ use crate::selections::{Asked, AskedItem};
 use crate::{Answer, Duty, Output, Partial, Reason, RequestId, Seat};
 
 impl Engine {
-    pub(super) fn ask_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
+    pub(super) fn serve_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
         let items = asked.items();
         if items.is_empty() {
             return self.answer_selections(request, &asked, out);
         }
-        let checked: Vec<_> = items.into_iter().map(|item| self.checked_selection(item)).collect();
+        let checked: Vec<_> = items.into_iter().map(|item| self.check_selection(item)).collect();
         if let Some(Err(reason)) = checked.iter().find(|item| item.is_err())
             && checked.iter().all(Result::is_err)
         {
@@ -37,12 +37,12 @@ impl Engine {
             .iter()
             .map(|(_, key, partial)| verification(*key, partial.signed.signing_root(spec), partial))
             .collect();
-        let job = self.new_job(Job::Selections { request, asked, items: new });
+        let job = self.register_job(Job::Selections { request, asked, items: new });
         out.push(Output::Verify { job, items: verifications });
     }
 
     /// The partial proof to verify. `None` if this partial proof or the complete proof is known already.
-    fn checked_selection(&self, item: AskedItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
+    fn check_selection(&self, item: AskedItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
         let AskedItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
         let seat = signed.seat(key);
@@ -67,7 +67,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn selections_verified(
+    pub(super) fn handle_verified_selections(
         &mut self,
         request: RequestId,
         asked: Asked,
@@ -79,12 +79,14 @@ impl Engine {
             return refuse(request, Reason::WrongSignature, out);
         }
         let mut accepted: BTreeMap<Duty, Vec<(GroupKey, Partial)>> = BTreeMap::new();
-        for ((duty, key, partial), _) in items.into_iter().zip(good).filter(|(_, good)| **good) {
-            accepted.entry(duty).or_default().push((key, partial));
+        for ((duty, key, partial), is_valid) in items.into_iter().zip(good) {
+            if *is_valid {
+                accepted.entry(duty).or_default().push((key, partial));
+            }
         }
         for (duty, partials) in accepted {
             if self.window.admits(duty, self.now) {
-                self.add_own(duty, partials, out);
+                self.store_and_send_partials(duty, partials, out);
             }
         }
         self.hold_selections(request, asked, out);
@@ -96,7 +98,7 @@ impl Engine {
             let seat = item.signed.seat(self.view().key_of(item.validator).ok()?);
             let signatures = &self.duties.get(&item.duty)?.signatures;
             let is_open = signatures.signature(&seat).is_none() && !signatures.shares(&seat).is_empty();
-            is_open.then_some((item.duty, seat))
+            if is_open { Some((item.duty, seat)) } else { None }
         });
         let missing: BTreeSet<(Duty, Seat)> = proofs.collect();
         if missing.is_empty() {
@@ -115,7 +117,7 @@ impl Engine {
     }
 
     /// Answers the requests that waited for these proofs and for no others.
-    pub(super) fn selections_complete(&mut self, proofs: &[(Duty, Seat)], out: &mut Vec<Output>) {
+    pub(super) fn answer_completed_selections(&mut self, proofs: &[(Duty, Seat)], out: &mut Vec<Output>) {
         for (request, asked) in self.selections.completed(proofs) {
             self.answer_selections(request, &asked, out);
         }
@@ -170,13 +172,9 @@ impl Engine {
 
     /// The query lacks the size of the committee, so the size is taken from the duties that the local beacon node has reported.
     fn is_aggregator(&self, query: &AggregatorQuery, proof: &SignatureBytes) -> bool {
-        let on_duty = self.schedule.attesters(&self.window, query.slot);
-        let place = self
-            .view()
-            .key_of(query.validator_index)
-            .ok()
-            .and_then(|key| on_duty?.get(&key))
-            .filter(|place| place.committee_index == query.committee_index);
-        place.is_some_and(|place| eth::is_aggregator(place.committee_length, proof))
+        let Some(attesters) = self.schedule.attesters(&self.window, query.slot) else { return false };
+        let Ok(key) = self.view().key_of(query.validator_index) else { return false };
+        let Some(duty) = attesters.get(&key) else { return false };
+        duty.committee_index == query.committee_index && eth::is_aggregator(duty.committee_length, proof)
     }
 }

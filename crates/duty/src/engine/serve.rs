@@ -15,46 +15,48 @@ use crate::{
 };
 
 impl Engine {
-    pub(super) fn ask(&mut self, request: RequestId, question: Question, out: &mut Vec<Output>) {
+    pub(super) fn serve_request(&mut self, request: RequestId, question: Question, out: &mut Vec<Output>) {
         let duty = match question {
             Question::AttestationData { slot, .. } => Duty::new(slot, DutyKind::Attester),
             Question::Aggregate { slot, .. } => Duty::new(slot, DutyKind::Aggregator),
             Question::Contribution { slot, .. } => Duty::new(slot, DutyKind::SyncContribution),
             Question::PayloadAttestationData { slot } => Duty::new(slot, DutyKind::PayloadAttestation),
-            Question::Payload { slot, block } => return self.ask_payload(request, slot, block, out),
-            Question::SyncHead { slot, local } => return self.ask_sync_head(request, slot, local, out),
+            Question::Payload { slot, block } => return self.serve_payload(request, slot, block, out),
+            Question::SyncHead { slot, local } => return self.serve_sync_head(request, slot, local, out),
             Question::Block { slot, randao_reveal } => {
-                return self.ask_block(request, slot, randao_reveal, out);
+                return self.serve_block(request, slot, randao_reveal, out);
             }
             Question::CommitteeSelections(items) => {
-                return self.ask_selections(request, Asked::Committee(items), out);
+                return self.serve_selections(request, Asked::Committee(items), out);
             }
-            Question::SyncSelections(items) => return self.ask_selections(request, Asked::Sync(items), out),
+            Question::SyncSelections(items) => {
+                return self.serve_selections(request, Asked::Sync(items), out);
+            }
             Question::Aggregators(items) => {
-                return self.ask_selections(request, Asked::Aggregators(items), out);
+                return self.serve_selections(request, Asked::Aggregators(items), out);
             }
         };
-        match self.is_askable(duty) {
+        match self.check_requested_duty(duty) {
             Err(reason) => refuse(request, reason, out),
             Ok(()) => {
-                self.hold(duty, request, question, out);
-                self.answer_held(duty, out);
-                self.refuse_what_cannot_come(duty, out);
+                self.hold_request(duty, request, question, out);
+                self.answer_held_requests(duty, out);
+                self.refuse_impossible_requests(duty, out);
             }
         }
     }
 
     /// Refuses the requests for aggregates and contributions that will never exist, so that no client waits for them.
-    pub(super) fn refuse_what_cannot_come(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn refuse_impossible_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         for (request, question) in self.duties.release(duty) {
             match steps(duty.kind).why_it_cannot_come(self.view(), duty.slot, &question) {
                 Some(reason) => refuse(request, reason, out),
-                None => self.hold(duty, request, question, out),
+                None => self.hold_request(duty, request, question, out),
             }
         }
     }
 
-    fn is_askable(&self, duty: Duty) -> Result<(), Reason> {
+    fn check_requested_duty(&self, duty: Duty) -> Result<(), Reason> {
         if self.window.is_ahead(duty, self.now) {
             return Err(Reason::TooEarly);
         }
@@ -65,7 +67,7 @@ impl Engine {
         if nobody { Err(Reason::NotOurDuty) } else { Ok(()) }
     }
 
-    fn ask_block(
+    fn serve_block(
         &mut self,
         request: RequestId,
         slot: Slot,
@@ -73,11 +75,11 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let duty = Duty::new(slot, DutyKind::Proposer);
-        if let Err(reason) = self.is_askable(duty) {
-            return self.refuse_block(request, slot, randao_reveal, reason, out);
+        if let Err(reason) = self.check_requested_duty(duty) {
+            return self.refuse_or_hold_block(request, slot, randao_reveal, reason, out);
         }
         let Some(proposer) = self.schedule.proposer(&self.window, slot).copied() else {
-            return self.refuse_block(request, slot, randao_reveal, Reason::DutiesUnknown, out);
+            return self.refuse_or_hold_block(request, slot, randao_reveal, Reason::DutiesUnknown, out);
         };
         let signed = Signed::Randao { epoch: self.window.spec().epoch_of(slot) };
         let partial = Partial { share: self.my_share(), signed, signature: randao_reveal };
@@ -85,13 +87,14 @@ impl Engine {
             return refuse(request, Reason::TooManyRequests, out);
         }
         let item = verification(proposer.key, partial.signed.signing_root(self.window.spec()), &partial);
-        let job = self.new_job(Job::Randao { request, slot, key: proposer.key, partial: Box::new(partial) });
+        let job =
+            self.register_job(Job::Randao { request, slot, key: proposer.key, partial: Box::new(partial) });
         out.push(Output::Verify { job, items: vec![item] });
     }
 
     /// Refuses a request for a block, unless the client may know the proposer before this node does. In that case the request waits until
     /// the beacon node has reported the duties again.
-    fn refuse_block(
+    fn refuse_or_hold_block(
         &mut self,
         request: RequestId,
         slot: Slot,
@@ -106,11 +109,11 @@ impl Engine {
         }
         let duty = Duty::new(slot, DutyKind::Proposer);
         let question = Question::Block { slot, randao_reveal };
-        self.hold(duty, request, question, out);
+        self.hold_request(duty, request, question, out);
     }
 
     /// Repeats the requests for blocks that came before their proposer was known.
-    pub(super) fn ask_blocks_again(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn retry_block_requests(&mut self, out: &mut Vec<Output>) {
         let me = self.my_share();
         for duty in self.duties.asked_for() {
             let Some(proposer) = self.schedule.proposer(&self.window, duty.slot) else { continue };
@@ -122,23 +125,23 @@ impl Engine {
             }
             for (request, question) in self.duties.release(duty) {
                 if let Question::Block { slot, randao_reveal } = question {
-                    self.ask_block(request, slot, randao_reveal, out);
+                    self.serve_block(request, slot, randao_reveal, out);
                 }
             }
         }
     }
 
     /// Ends requests for duties that turned out not to be the cluster's.
-    pub(super) fn answer_what_is_not_ours(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn refuse_foreign_requests(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.asked_for() {
-            if let Err(reason @ Reason::NotOurDuty) = self.is_askable(duty) {
-                self.refuse_held(duty, reason, out);
+            if let Err(reason @ Reason::NotOurDuty) = self.check_requested_duty(duty) {
+                self.refuse_held_requests(duty, reason, out);
             }
         }
     }
 
     /// Responds to the requests held for the duty, once the duty is decided and no permit is pending.
-    pub(super) fn answer_held(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn answer_held_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.is_answerable(duty) {
             return;
         }
@@ -150,7 +153,7 @@ impl Engine {
 
     fn is_answerable(&self, duty: Duty) -> bool {
         matches!(
-            self.permit(duty),
+            self.permit_status(duty),
             Some(
                 PermitStatus::NotAsked
                     | PermitStatus::Granted { .. }
@@ -163,7 +166,7 @@ impl Engine {
     /// The response to a client's request for a decided duty.
     fn answer_to(&self, duty: Duty, question: &Question) -> Result<Answer, Reason> {
         let none = BTreeMap::new();
-        let permitted = match self.permit(duty) {
+        let permitted = match self.permit_status(duty) {
             Some(PermitStatus::Refused(reason)) => return Err(*reason),
             Some(PermitStatus::Denied(_)) => return Err(Reason::LedgerRefused),
             Some(PermitStatus::Granted { roots, .. }) if roots.is_empty() => {
@@ -176,24 +179,24 @@ impl Engine {
         steps(duty.kind).answer(decision, permitted, question)
     }
 
-    pub(super) fn verified(&mut self, job: JobId, good: &[bool], out: &mut Vec<Output>) {
+    pub(super) fn handle_verification(&mut self, job: JobId, good: &[bool], out: &mut Vec<Output>) {
         match self.jobs.remove(&job) {
             Some((_, Job::Submission { request, items })) => {
-                self.submission_verified(request, items, good, out)
+                self.handle_verified_submission(request, items, good, out)
             }
             Some((_, Job::Randao { request, slot, key, partial })) => {
-                self.randao_verified(request, slot, key, *partial, good.first() == Some(&true), out);
+                self.handle_verified_randao(request, slot, key, *partial, good.first() == Some(&true), out);
             }
             Some((_, Job::Selections { request, asked, items })) => {
-                self.selections_verified(request, asked, items, good, out);
+                self.handle_verified_selections(request, asked, items, good, out);
             }
-            Some((_, Job::Proofs(proofs))) => self.proofs_verified(proofs, good, out),
-            Some((_, Job::Share { peer, epoch })) => self.share_verified(peer, epoch, good, out),
+            Some((_, Job::Proofs(proofs))) => self.handle_verified_proofs(proofs, good, out),
+            Some((_, Job::Share { peer, epoch })) => self.handle_verified_share(peer, epoch, good, out),
             Some((_, Job::Combine { .. })) | None => {}
         }
     }
 
-    fn randao_verified(
+    fn handle_verified_randao(
         &mut self,
         request: RequestId,
         slot: Slot,
@@ -205,18 +208,24 @@ impl Engine {
         if !is_good {
             // New duties may have arrived while the signature was being verified.
             let is_proposer = |proposer: &ProposerSlot| proposer.key == key;
-            return match self.schedule.proposer(&self.window, slot).is_none_or(is_proposer) {
-                true => self.refuse_block(request, slot, partial.signature, Reason::WrongSignature, out),
-                false => self.ask_block(request, slot, partial.signature, out),
-            };
+            if self.schedule.proposer(&self.window, slot).is_none_or(is_proposer) {
+                return self.refuse_or_hold_block(
+                    request,
+                    slot,
+                    partial.signature,
+                    Reason::WrongSignature,
+                    out,
+                );
+            }
+            return self.serve_block(request, slot, partial.signature, out);
         }
         let duty = Duty::new(slot, DutyKind::Proposer);
         let question = Question::Block { slot, randao_reveal: partial.signature };
-        self.hold(duty, request, question, out);
-        self.answer_held(duty, out);
+        self.hold_request(duty, request, question, out);
+        self.answer_held_requests(duty, out);
         let revealing = Duty::new(slot, DutyKind::Randao);
         if self.window.admits(revealing, self.now) {
-            self.add_own(revealing, vec![(key, partial)], out);
+            self.store_and_send_partials(revealing, vec![(key, partial)], out);
         }
     }
 }

@@ -6,6 +6,7 @@ use qbft::{PeerIndex, Time};
 use super::{Engine, rollback};
 use crate::presence::STATUS_INTERVAL_MS;
 use crate::state::DutyState;
+use crate::timers::take_if_due;
 use crate::{ClusterProtocol, Duty, DutyKind, Notice, Output, PeerMessage, PeerStatus, Protocol, To};
 
 /// What this node has last told its peers and its operator.
@@ -22,47 +23,53 @@ impl Engine {
         self.config.rules.protocol == Protocol::Fast
     }
 
-    /// Whether this node may use the rules that old nodes do not know.
+    /// Whether this node may use the rules that peers with only Charon's protocol do not know.
     pub(super) fn is_fast(&self) -> bool {
         self.speaks_fast() && self.presence.allows_fast(self.now)
     }
 
-    pub(super) fn peer_message(&mut self, from: PeerIndex, message: PeerMessage, out: &mut Vec<Output>) {
+    pub(super) fn handle_peer_message(
+        &mut self,
+        from: PeerIndex,
+        message: PeerMessage,
+        out: &mut Vec<Output>,
+    ) {
         let is_in_time = message.duty().is_none_or(|duty| self.window.admits(duty, self.now));
-        if !self.speaks_fast() || !self.is_other(from) || !is_in_time {
+        if !self.speaks_fast() || !self.is_other_peer(from) || !is_in_time {
             return;
         }
         match message {
             PeerMessage::Status(status) => {
-                if self.presence.hear(from, status, self.now) {
-                    self.presence_changed(out);
+                let has_changed = self.presence.note_status(from, status, self.now);
+                if has_changed {
+                    self.handle_presence_change(out);
                 }
             }
-            PeerMessage::BeaconNodes(report) => self.beacon_report_arrived(from, report, out),
-            PeerMessage::Slashed(slashed) => self.slashings_reported(from, slashed, out),
+            PeerMessage::BeaconNodes(report) => self.handle_beacon_report(from, report, out),
+            PeerMessage::Slashed(slashed) => self.handle_reported_slashings(from, slashed, out),
             PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
-                self.join(duty, out);
-                self.drive(duty, qbft::Input::Skip { from, round }, out);
+                self.join_agreement(duty, out);
+                self.step_consensus(duty, qbft::Input::Skip { from, round }, out);
             }
             PeerMessage::Skip { .. } => {}
-            PeerMessage::ValueRequest { duty, hash } => self.value_requested(from, duty, hash, out),
-            PeerMessage::Value { duty, value } => self.value_arrived(duty, value, out),
-            PeerMessage::Payload(block) => self.payload_arrived(from, block, out),
-            PeerMessage::BlockRequest { slot, root } => self.block_requested(from, slot, root, out),
-            PeerMessage::WholeBlock(block) => self.whole_block_arrived(from, block, out),
-            PeerMessage::SyncHead { slot, head } => self.sync_head_claimed(from, slot, head, out),
+            PeerMessage::ValueRequest { duty, hash } => self.handle_value_request(from, duty, hash, out),
+            PeerMessage::Value { duty, value } => self.handle_peer_value(duty, value, out),
+            PeerMessage::Payload(block) => self.handle_peer_payload(from, block, out),
+            PeerMessage::BlockRequest { slot, root } => self.handle_block_request(from, slot, root, out),
+            PeerMessage::WholeBlock(block) => self.handle_whole_block(from, block, out),
+            PeerMessage::SyncHead { slot, head } => self.handle_peer_sync_head(from, slot, head, out),
         }
     }
 
     /// Applies what has changed among the peers to the running instances.
-    pub(super) fn presence_changed(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn handle_presence_change(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
-            self.hasten(duty, out);
+            self.apply_fast_rules(duty, out);
         }
     }
 
     /// Gives a peer that has connected this node's status.
-    pub(super) fn greet(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
+    pub(super) fn greet_peer(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         if self.speaks_fast() {
             self.presence.connect(peer, self.now);
             self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
@@ -73,18 +80,20 @@ impl Engine {
     }
 
     /// Sends the status of each second, and reports a change of the cluster's protocol.
-    pub(super) fn announce_if_due(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn broadcast_status_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
-        if self.announced.next_at.take_if(|at| *at <= now).is_none() {
+        if !take_if_due(&mut self.announced.next_at, now) {
             return;
         }
         self.announced.failed = self.failed_duties();
-        self.announce(out);
+        self.broadcast_status(out);
         self.report_slashings(To::All, out);
         // Peers become absent by their silence, which no input reports.
-        self.presence_changed(out);
+        self.handle_presence_change(out);
         let mut full_block_nodes: Vec<PeerIndex> = self.presence.needing_full_blocks(now).collect();
-        full_block_nodes.extend(self.config.rules.needs_full_blocks.then_some(self.config.me));
+        if self.config.rules.needs_full_blocks {
+            full_block_nodes.push(self.config.me);
+        }
         full_block_nodes.sort_unstable();
         let protocol =
             ClusterProtocol { old_peers: self.presence.surely_old(now).collect(), full_block_nodes };
@@ -101,13 +110,14 @@ impl Engine {
         let failed = self.failed_duties();
         if self.speaks_fast() && failed != self.announced.failed {
             self.announced.failed = failed;
-            self.announce(out);
+            self.broadcast_status(out);
         }
     }
 
-    pub(super) fn announce(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn broadcast_status(&mut self, out: &mut Vec<Output>) {
         out.extend(self.connected.iter().map(|peer| self.status_for(*peer)));
-        self.announced.next_at = (!self.connected.is_empty()).then_some(self.now.plus_ms(STATUS_INTERVAL_MS));
+        self.announced.next_at =
+            if self.connected.is_empty() { None } else { Some(self.now.plus_ms(STATUS_INTERVAL_MS)) };
     }
 
     fn failed_duties(&self) -> Vec<Duty> {

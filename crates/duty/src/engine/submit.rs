@@ -12,7 +12,12 @@ use crate::partials::SignatureStatus;
 use crate::{Answer, Duty, Output, Partial, Reason, RequestId, Seat, Signed, Submission, Verify};
 
 impl Engine {
-    pub(super) fn submit(&mut self, request: RequestId, submission: Submission, out: &mut Vec<Output>) {
+    pub(super) fn handle_submission(
+        &mut self,
+        request: RequestId,
+        submission: Submission,
+        out: &mut Vec<Output>,
+    ) {
         let view = self.view();
         let submitted: Vec<Result<Submitted, Reason>> = match &submission {
             Submission::Attestations(items) => {
@@ -42,25 +47,26 @@ impl Engine {
         };
         let mut roots = SigningRoots::new(self.window.spec());
         let check = |item: Result<Submitted, Reason>| {
-            item.and_then(|item| self.submitted(item, &mut roots)).unwrap_or_else(SubmittedItem::Refused)
+            item.and_then(|item| self.check_submitted_item(item, &mut roots))
+                .unwrap_or_else(SubmittedItem::Refused)
         };
         let items = submitted.into_iter().map(check).collect();
         self.verify_submission(request, items, out);
     }
 
     /// The selection proof inside a submitted item, to be verified. `None` if it equals the complete proof that this node has.
-    fn proof(
+    fn proof_to_verify(
         &self,
         duty: Duty,
         key: GroupKey,
         (selection, proof): (Signed, SignatureBytes),
-    ) -> Option<Box<SelectionInside>> {
+    ) -> Option<Box<EmbeddedProof>> {
         let proving = kinds::proving(duty);
         let complete = self.duties.signature(proving, &selection.seat(key));
         if complete == Some(proof) {
             return None;
         }
-        Some(Box::new(SelectionInside {
+        Some(Box::new(EmbeddedProof {
             duty: proving,
             key,
             signing_root: selection.signing_root(self.window.spec()),
@@ -70,7 +76,11 @@ impl Engine {
     }
 
     /// Checks everything about a signature but the signature itself.
-    fn submitted(&self, item: Submitted, roots: &mut SigningRoots<'_>) -> Result<SubmittedItem, Reason> {
+    fn check_submitted_item(
+        &self,
+        item: Submitted,
+        roots: &mut SigningRoots<'_>,
+    ) -> Result<SubmittedItem, Reason> {
         let Submitted { duty, key, signed, signature, selection } = item;
         if self.window.is_ahead(duty, self.now) {
             return Err(Reason::TooEarly);
@@ -85,7 +95,7 @@ impl Engine {
             SignatureStatus::Otherwise => Err(Reason::SignedOtherwise),
             SignatureStatus::New => {
                 let partial = Partial { share: self.my_share(), signed, signature };
-                let proof = selection.and_then(|selection| self.proof(duty, key, selection));
+                let proof = selection.and_then(|selection| self.proof_to_verify(duty, key, selection));
                 Ok(SubmittedItem::Verifying { duty, key, signing_root, partial, proof })
             }
         }
@@ -113,11 +123,11 @@ impl Engine {
         if self.jobs.len() >= MAX_JOBS {
             return answer_items(request, &items, Reason::TooManyRequests, out);
         }
-        let job = self.new_job(Job::Submission { request, items });
+        let job = self.register_job(Job::Submission { request, items });
         out.push(Output::Verify { job, items: verifications });
     }
 
-    pub(super) fn submission_verified(
+    pub(super) fn handle_verified_submission(
         &mut self,
         request: RequestId,
         items: Vec<SubmittedItem>,
@@ -134,7 +144,8 @@ impl Engine {
             };
             let mut is_next_good = || verdicts.next() == Some(true);
             let is_signed = is_next_good();
-            answers.push(match proof.map(|inside| inside.judge(&mut is_next_good)) {
+            let selection = proof.map(|proof| proof.judge(&mut is_next_good));
+            let answer = match selection {
                 // The partial proof counts as if the client had sent it in a request for selections.
                 Some(Selection::Partial(inside)) => {
                     accepted.entry(inside.duty).or_default().push((inside.key, inside.partial));
@@ -145,12 +156,13 @@ impl Engine {
                     Ok(())
                 }
                 _ => Err(Reason::WrongSignature),
-            });
+            };
+            answers.push(answer);
         }
         out.push(Output::Answer { request, answer: Answer::Received(answers) });
         for (duty, partials) in accepted {
             if self.window.admits(duty, self.now) {
-                self.add_own(duty, partials, out);
+                self.store_and_send_partials(duty, partials, out);
             }
         }
     }
@@ -179,7 +191,7 @@ impl SubmittedItem {
 /// A selection proof inside an aggregate or a contribution that this node has not seen before as the complete one.
 ///
 /// Clients that know nothing of clusters put the proof of their own key share there.
-pub(super) struct SelectionInside {
+pub(super) struct EmbeddedProof {
     /// The duty of proving that selection.
     duty: Duty,
     key: GroupKey,
@@ -190,26 +202,31 @@ pub(super) struct SelectionInside {
     partial: Partial,
 }
 
-/// What a selection proof inside turned out to be.
+/// What an embedded selection proof turned out to be.
 enum Selection {
     Complete,
-    Partial(Box<SelectionInside>),
+    Partial(Box<EmbeddedProof>),
     Wrong,
 }
 
-impl SelectionInside {
+impl EmbeddedProof {
     fn verifications(&self) -> impl Iterator<Item = Verify> {
         let of_share = verification(self.key, self.signing_root, &self.partial);
-        self.may_be_complete.then_some(Verify { share: None, ..of_share }).into_iter().chain([of_share])
+        let of_validator = if self.may_be_complete { Some(Verify { share: None, ..of_share }) } else { None };
+        of_validator.into_iter().chain([of_share])
     }
 
     /// Consumes this proof's verification results, in the order of `verifications`.
     fn judge(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
-        match (is_complete, is_next_good()) {
-            (true, _) => Selection::Complete,
-            (false, true) => Selection::Partial(self),
-            (false, false) => Selection::Wrong,
+        // Consume this result also for a complete proof. Otherwise the next item would take it for that of its own signature.
+        let is_partial = is_next_good();
+        if is_complete {
+            Selection::Complete
+        } else if is_partial {
+            Selection::Partial(self)
+        } else {
+            Selection::Wrong
         }
     }
 }

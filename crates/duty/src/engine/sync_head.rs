@@ -17,7 +17,7 @@ const WAITING_PART: i64 = 6;
 
 impl Engine {
     /// Answers a request for the head. `root` is the head of the local beacon node, and is the answer unless peers need another.
-    pub(super) fn ask_sync_head(
+    pub(super) fn serve_sync_head(
         &mut self,
         request: RequestId,
         slot: Slot,
@@ -28,22 +28,24 @@ impl Engine {
         let root = self.freshest_head(slot, root);
         let own = self.sync_head(root);
         let chosen = self.duties.get(&duty).and_then(|state| state.sync_heads.chosen);
-        let is_due = self.now >= self.first_moment(duty);
+        let is_due = self.now >= self.earliest_sync_choice(duty);
         let is_open = (is_due || own.slot == Some(slot))
-            && self.now < self.last_moment(duty)
+            && self.now < self.latest_sync_choice(duty)
             && !self.window.is_ahead(duty, self.now);
         if chosen.is_some() || !is_open || !self.is_fast() || self.view().sync_members(slot).is_empty() {
-            let head = chosen.filter(|_| self.now <= self.last_moment(duty)).unwrap_or(root);
+            let head = match chosen {
+                Some(chosen) if self.now <= self.latest_sync_choice(duty) => chosen,
+                _ => root,
+            };
             return out.push(Output::Answer { request, answer: Answer::SyncHead(head) });
         }
-        let patient_until = Time(
-            self.now.max(self.window.due(duty)).0.saturating_add(self.presence.round_timeout_ns(self.now)),
-        );
+        let wait_from = self.now.max(self.window.due(duty));
+        let patient_until = Time(wait_from.0.saturating_add(self.presence.round_timeout_ns(self.now)));
         if self.duties.state(duty).sync_heads.patient_until.is_none() {
             self.duties.state(duty).sync_heads.patient_until = Some(patient_until);
             self.claim_sync_head(duty, root, out);
         }
-        self.hold(duty, request, Question::SyncHead { slot, local: root }, out);
+        self.hold_request(duty, request, Question::SyncHead { slot, local: root }, out);
         self.choose_sync_head(duty, out);
     }
 
@@ -52,7 +54,8 @@ impl Engine {
         if !self.is_fast() {
             return;
         }
-        let (me, head) = (self.config.me, self.sync_head(root));
+        let me = self.config.me;
+        let head = self.sync_head(root);
         let claims = &mut self.duties.state(duty).sync_heads.claims;
         if claims.get(&me).is_none_or(|claim| claim.root != root) {
             claims.insert(me, head);
@@ -63,14 +66,14 @@ impl Engine {
         }
     }
 
-    pub(super) fn sync_head_claimed(
+    pub(super) fn handle_peer_sync_head(
         &mut self,
         from: PeerIndex,
         slot: Slot,
         head: SyncHead,
         out: &mut Vec<Output>,
     ) {
-        // Across a split, that f + 1 peers have verified a block says nothing: their client may be the faulty one.
+        // A peer across a chain split may run the faulty client. So even f + 1 such peers do not show that a head is valid.
         if self.beacon.cluster.are_split(self.config.me, from) {
             return;
         }
@@ -82,16 +85,21 @@ impl Engine {
 
     /// Answers the waiting requests if the head can be chosen, and otherwise plans when to try again.
     pub(super) fn choose_sync_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let (now, last_moment) = (self.now, self.last_moment(duty));
+        let now = self.now;
+        let last_moment = self.latest_sync_choice(duty);
         let Some(state) = self.duties.get(&duty).filter(|state| !state.requests.is_empty()) else { return };
         let heads = &state.sync_heads;
         let Some(own) = heads.claims.get(&self.config.me).copied() else { return };
         let patient_until = heads.patient_until.filter(|until| now < *until);
-        let unheard = self.presence.speaking(now).filter(|peer| !heads.claims.contains_key(peer));
+        let unheard = if patient_until.is_some() {
+            self.presence.speaking(now).filter(|peer| !heads.claims.contains_key(peer)).count()
+        } else {
+            0
+        };
         let chosen = heads.choose(&Choice {
             slot: duty.slot,
             own,
-            unheard: patient_until.map_or(0, |_| unheard.count()),
+            unheard,
             threshold: self.config.threshold,
             faults: qbft::faults(self.config.peers),
             is_verified: &|root| self.heads.verdict(root),
@@ -100,8 +108,11 @@ impl Engine {
         let state = self.duties.state(duty);
         state.sync_heads.chosen = chosen;
         let again_at = patient_until.map_or(last_moment, |until| until.min(last_moment));
-        state.planned = chosen.is_none().then_some((PlannedStep::ChooseSyncHead, again_at));
-        let Some(root) = chosen else { return };
+        let Some(root) = chosen else {
+            state.planned = Some((PlannedStep::ChooseSyncHead, again_at));
+            return;
+        };
+        state.planned = None;
         self.claim_sync_head(duty, root, out);
         for (request, _) in self.duties.release(duty) {
             out.push(Output::Answer { request, answer: Answer::SyncHead(root) });
@@ -112,11 +123,13 @@ impl Engine {
     /// before the messages are due. Some clients never ask for the head, and sign that of their latest event.
     pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(head) = self.peers_head(duty) else { return };
-        let (now, first_moment) = (self.now, self.first_moment(duty));
+        let now = self.now;
+        let first_moment = self.earliest_sync_choice(duty);
         let state = self.duties.state(duty);
         if now < first_moment {
             state.planned = Some((PlannedStep::ChooseSyncHead, first_moment));
-        } else if !std::mem::replace(&mut state.sync_heads.is_passed_on, true) {
+        } else if !state.sync_heads.is_passed_on {
+            state.sync_heads.is_passed_on = true;
             out.push(Output::AnnounceHead(head));
         }
     }
@@ -134,16 +147,17 @@ impl Engine {
         if !is_needed
             || !self.is_fast()
             || self.heads.verdict(root).is_some()
-            || self.now >= self.last_moment(duty)
+            || self.now >= self.latest_sync_choice(duty)
         {
             return None;
         }
         // The block most likely builds on the local head. If these roots are wrong, the client only requests its duties again.
         let spec = self.window.spec();
         let (previous_dependent_root, current_dependent_root) =
-            match spec.epoch_of(last.slot) == spec.epoch_of(duty.slot) {
-                true => (last.previous_dependent_root, last.current_dependent_root),
-                false => (last.current_dependent_root, last.root),
+            if spec.epoch_of(last.slot) == spec.epoch_of(duty.slot) {
+                (last.previous_dependent_root, last.current_dependent_root)
+            } else {
+                (last.current_dependent_root, last.root)
             };
         Some(Head {
             slot: duty.slot,
@@ -154,7 +168,7 @@ impl Engine {
         })
     }
 
-    fn first_moment(&self, duty: Duty) -> Time {
+    fn earliest_sync_choice(&self, duty: Duty) -> Time {
         Time(self.window.due(duty).0.saturating_sub(self.window.slot_ns() / EARLY_PART))
     }
 
@@ -162,7 +176,7 @@ impl Engine {
         SyncHead { root, slot: self.heads.announced(root).map(|head| head.slot) }
     }
 
-    fn last_moment(&self, duty: Duty) -> Time {
+    fn latest_sync_choice(&self, duty: Duty) -> Time {
         Time(self.window.due(duty).0.saturating_add(self.window.slot_ns() / WAITING_PART))
     }
 }

@@ -4,7 +4,7 @@ use qbft::Time;
 
 use super::Engine;
 use crate::state::PlannedStep;
-use crate::timers::Timer;
+use crate::timers::{Timer, take_if_due};
 use crate::{Duty, Output};
 
 /// A timer that belongs to no single duty.
@@ -64,25 +64,24 @@ impl Engine {
             .fold(Time(i64::MAX), Time::min)
     }
 
-    /// Does what is due.
-    pub(super) fn advance(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn run_due_work(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         if !self.schedule.is_quiet(now) {
             out.extend(self.schedule.wanted(&self.window, now).into_iter().map(Output::Resolve));
             for duty in self.schedule.begin(&self.window, now) {
-                self.begin(duty, out);
+                self.begin_duty(duty, out);
             }
             self.schedule.settle(&self.window, now);
         }
         self.advance_rollback_check(out);
         self.advance_doppelganger_check(out);
-        self.announce_if_due(out);
+        self.broadcast_status_if_due(out);
         // The review can make timers due. The survey comes after them, so that it leaves out the beacon nodes that they ask.
-        self.review_if_due(out);
+        self.review_beacon_nodes_if_due(out);
         if !self.duties.is_quiet(now, &self.window) {
             self.fire_timers_of_duties(out);
         }
-        self.survey_if_due(out);
+        self.request_checkpoints_if_due(out);
         self.expire_selections(out);
         let slot = self.window.slot_at(now);
         if slot != self.swept {
@@ -112,27 +111,28 @@ impl Engine {
     /// Each of these steps can move the other timers, so each looks at its own time again.
     fn advance_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        // This serves the round and patience.
-        self.drive(duty, qbft::Input::Tick, out);
-        self.follow_if_due(duty, out);
+        // The tick fires both the QBFT timer and the timeout after which this node asks to skip the round.
+        self.step_consensus(duty, qbft::Input::Tick, out);
+        self.follow_peers_if_due(duty, out);
         let agreement = self.agreement(duty);
-        let is_past = |timer: &mut Option<Time>| timer.take_if(|at| *at <= now).is_some();
-        if is_past(&mut agreement.own.compare_at) | is_past(&mut agreement.relax_at) {
-            self.judge(duty, out);
+        let must_compare = take_if_due(&mut agreement.own.compare_at, now);
+        let must_relax = take_if_due(&mut agreement.relax_at, now);
+        if must_compare || must_relax {
+            self.judge_open_values(duty, out);
         }
-        if is_past(&mut self.agreement(duty).own.inquiry.check_at) {
-            self.inquire(duty, out);
+        if take_if_due(&mut self.agreement(duty).own.inquiry.check_at, now) {
+            self.advance_inquiry(duty, out);
         }
-        if is_past(&mut self.agreement(duty).own.overdue_at) {
+        if take_if_due(&mut self.agreement(duty).own.overdue_at, now) {
             self.note_overdue_request(duty, out);
         }
-        self.ask_again_if_due(duty, out);
+        self.retry_beacon_requests_if_due(duty, out);
     }
 
     fn take_planned_step(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some((step, _)) = self.duties.state(duty).planned.take() else { return };
         match step {
-            PlannedStep::FetchPayloadVote if self.permit(duty).is_some() => {}
+            PlannedStep::FetchPayloadVote if self.permit_status(duty).is_some() => {}
             PlannedStep::FetchPayloadVote => out.extend(self.fetch_request(duty)),
             PlannedStep::ChooseSyncHead => {
                 self.pass_on_peers_head(duty, out);

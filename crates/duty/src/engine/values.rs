@@ -19,13 +19,16 @@ impl Engine {
         let (values, missing) = agreement.values.named_by(&draft);
         agreement.owes_old_peers |= !missing.is_empty();
         out.push(Output::Send { to, duty, draft, values, sends_value });
-        missing.into_iter().for_each(|hash| self.want_value(duty, hash));
+        for hash in missing {
+            self.plan_value_request(duty, hash);
+        }
     }
 
     /// Plans to request the value if it is missing. The first request waits a moment if the value is probably on its way: a block from its
     /// leader, or equal data from the local beacon node.
-    pub(super) fn want_value(&mut self, duty: Duty, hash: Hash) {
-        let (now, soon) = (self.now, self.after_a_round_trip());
+    pub(super) fn plan_value_request(&mut self, duty: Duty, hash: Hash) {
+        let now = self.now;
+        let soon = self.after_a_round_trip();
         let agreement = self.agreement(duty);
         let is_on_its_way = match duty.kind {
             DutyKind::Proposer => agreement.instance.proposal() != Some(hash),
@@ -78,9 +81,10 @@ impl Engine {
     /// peers have been asked.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
-        for (value, asked) in
-            requests.overdue().filter(|(hash, _)| *hash != decided && values.is_missing(hash))
-        {
+        for (value, asked) in requests.overdue() {
+            if value == decided || !values.is_missing(&value) {
+                continue;
+            }
             let senders: Vec<PeerIndex> =
                 values.senders(&value).into_iter().filter(|sender| asked.contains(sender)).collect();
             if !senders.is_empty() {
@@ -89,7 +93,13 @@ impl Engine {
         }
     }
 
-    pub(super) fn value_requested(&mut self, from: PeerIndex, duty: Duty, hash: Hash, out: &mut Vec<Output>) {
+    pub(super) fn handle_value_request(
+        &mut self,
+        from: PeerIndex,
+        duty: Duty,
+        hash: Hash,
+        out: &mut Vec<Output>,
+    ) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         let Some(value) = agreement.values.get(&hash).cloned() else { return };
         match agreement.requests.reply(from, hash) {
@@ -109,12 +119,11 @@ impl Engine {
     }
 
     /// Takes a value that this node has requested. Any other is dropped, since the search for it may just have ended.
-    pub(super) fn value_arrived(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
-        let Some(agreement) =
-            self.duties.agreement(&duty).filter(|agreement| agreement.requests.is_wanted(&value.hash))
-        else {
+    pub(super) fn handle_peer_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
+        let Some(agreement) = self.duties.agreement(&duty) else { return };
+        if !agreement.requests.is_wanted(&value.hash) {
             return;
-        };
+        }
         if agreement.decided.is_some() {
             return self.supply_decided_value(duty, value, out);
         }
@@ -122,15 +131,16 @@ impl Engine {
         if let Err((peer, why)) = self.duties.keep(&duty, vec![value], |_| namer) {
             return out.push(Output::Notice(Notice::Fault { peer, duty, why }));
         }
-        self.values_completed(duty, out);
-        self.judge(duty, out);
+        self.resend_votes_with_values(duty, out);
+        self.judge_open_values(duty, out);
     }
 
-    /// Repeats this node's messages to old peers once their values have arrived. Those peers get no message without its values.
-    pub(super) fn values_completed(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    /// Repeats this node's consensus messages once their values have arrived. In Charon's protocol a message carries its values, so
+    /// peers with only that protocol did not get these messages before.
+    pub(super) fn resend_votes_with_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.agreement(duty).owes_old_peers) {
             for peer in self.presence.possibly_old().collect::<Vec<_>>() {
-                self.drive(duty, qbft::Input::Connected(peer), out);
+                self.step_consensus(duty, qbft::Input::Connected(peer), out);
             }
         }
     }

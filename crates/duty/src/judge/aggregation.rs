@@ -36,7 +36,7 @@ pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &Aggregato
     }
     let Some(on_duty) = view.on_duty else { return Judgement::Wait(Reason::DutiesUnknown) };
     for (key, aggregate) in set {
-        if let Err(reason) = place(key, aggregate, on_duty, view.selected) {
+        if let Err(reason) = check_aggregator(key, aggregate, on_duty, view.selected) {
             return Judgement::Refuse(reason);
         }
     }
@@ -57,7 +57,7 @@ pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &Aggregato
     compare(view.own.map(is_thin), view.selected, view.is_late)
 }
 
-fn place(
+fn check_aggregator(
     key: &GroupKey,
     aggregate: &Attestation,
     on_duty: &BTreeMap<GroupKey, AttesterDuty>,
@@ -129,7 +129,7 @@ pub(crate) fn contributions(
     let Some(members) = view.members else { return Judgement::Wait(Reason::DutiesUnknown) };
     let mut is_block_missing = false;
     for (key, contributions) in set {
-        if let Err(reason) = membership(key, contributions, members, view.selected) {
+        if let Err(reason) = check_membership(key, contributions, members, view.selected) {
             return Judgement::Refuse(reason);
         }
         match view.blocks.get(key) {
@@ -163,7 +163,7 @@ pub(crate) fn contributions(
     compare(view.own.map(is_thin), view.selected, view.is_late)
 }
 
-fn membership(
+fn check_membership(
     key: &GroupKey,
     contributions: &[SyncCommitteeContribution],
     members: &BTreeMap<GroupKey, SyncMember>,

@@ -160,7 +160,7 @@ fn the_index_of_attestation_data_has_two_values_from_gloas_on() {
     for (index, expected) in [(0, Ok(())), (1, Ok(())), (2, Err(Reason::WrongCommittee))] {
         let mut set = set();
         each(&mut set, |datum| datum.data.index.0 = index);
-        assert_eq!(intrinsic(&set, &set[&key(1)].data, SLOT, &spec), expected, "{index}");
+        assert_eq!(check_without_chain(&set, &set[&key(1)].data, SLOT, &spec), expected, "{index}");
     }
 }
 
@@ -330,10 +330,10 @@ fn the_first_epoch_votes_from_itself() {
     (datum.data.source.epoch, datum.data.target.epoch) = (Epoch(0), Epoch(0));
     let set = BTreeMap::from([(key(1), datum)]);
     let first = &set[&key(1)].data;
-    assert_eq!(intrinsic(&set, first, Slot(3), &spec()), Ok(()));
+    assert_eq!(check_without_chain(&set, first, Slot(3), &spec()), Ok(()));
     let mut later = set.clone();
     each(&mut later, |datum| datum.data.source.epoch = Epoch(1));
-    assert_eq!(intrinsic(&later, &later[&key(1)].data, Slot(3), &spec()), Err(Reason::WrongEpoch));
+    assert_eq!(check_without_chain(&later, &later[&key(1)].data, Slot(3), &spec()), Err(Reason::WrongEpoch));
 }
 
 fn block(change: impl Fn(&mut BlockContents)) -> Proposal {

@@ -29,7 +29,11 @@ impl Steps for PrepareAggregator {
 
 impl Steps for Aggregator {
     fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        selected(view, slot).into_iter().filter_map(|(seat, selected)| selected.then_some(seat)).collect()
+        selected(view, slot)
+            .into_iter()
+            .filter(|(_, is_selected)| *is_selected)
+            .map(|(seat, _)| seat)
+            .collect()
     }
 
     fn has_no_validator(&self, view: View<'_>, slot: Slot) -> bool {
@@ -55,7 +59,7 @@ impl Steps for Aggregator {
         for Seat { key, .. } in self.seats(view, slot) {
             committees.entry(on_duty.get(&key)?.committee_index).or_default().push(key);
         }
-        (!committees.is_empty()).then_some(Fetch::Aggregates { data_root, committees })
+        if committees.is_empty() { None } else { Some(Fetch::Aggregates { data_root, committees }) }
     }
 
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
@@ -101,7 +105,7 @@ impl Steps for Aggregator {
         let selected = selected(view, slot);
         let is_nobody =
             sits.peek().is_some() && sits.all(|(key, _)| selected.get(&Seat::from(*key)) == Some(&false));
-        is_nobody.then_some(Reason::NotAnAggregator)
+        if is_nobody { Some(Reason::NotAnAggregator) } else { None }
     }
 
     fn is_signed(&self, view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {

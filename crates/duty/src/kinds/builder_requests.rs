@@ -36,7 +36,8 @@ impl Steps for BuilderRequests {
 pub(crate) fn submitted(view: View<'_>, request: &SignedBuilderRequestAuth) -> Result<Submitted, Reason> {
     let SignedBuilderRequestAuth { message, signature } = request.clone();
     let duty = Duty::new(message.slot, DutyKind::BuilderRequests);
-    let Some(proposer) = view.proposer(duty.slot).filter(|_| view.fork(duty.slot) >= Fork::Gloas) else {
+    let proposer = if view.fork(duty.slot) >= Fork::Gloas { view.proposer(duty.slot) } else { None };
+    let Some(proposer) = proposer else {
         let is_known = view.knows(duty.slot, DutyKind::Proposer);
         return Err(if is_known { Reason::NotOurDuty } else { Reason::DutiesUnknown });
     };

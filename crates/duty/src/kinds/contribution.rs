@@ -41,7 +41,7 @@ impl Steps for PrepareSyncContribution {
 impl Steps for SyncContribution {
     fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
         let selected = selected(view, slot).into_iter();
-        let selected = selected.filter_map(|(seat, selected)| selected.then_some(seat));
+        let selected = selected.filter(|(_, is_selected)| *is_selected).map(|(seat, _)| seat);
         if all_read_plurals(view) {
             return selected.collect();
         }
@@ -72,7 +72,7 @@ impl Steps for SyncContribution {
             Some(WantedContribution { key, subcommittee, block: *blocks.get(&key)? })
         });
         let wanted: Vec<_> = wanted.collect();
-        (!wanted.is_empty()).then_some(Fetch::Contributions(wanted))
+        if wanted.is_empty() { None } else { Some(Fetch::Contributions(wanted)) }
     }
 
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
@@ -82,7 +82,7 @@ impl Steps for SyncContribution {
         let is_known = view.knows(slot, DutyKind::SyncContribution);
         let view = ContributionView {
             slot,
-            members: is_known.then(|| view.sync_members(slot)),
+            members: if is_known { Some(view.sync_members(slot)) } else { None },
             selected: &selected(view, slot),
             blocks: &signed_blocks(view, slot),
             own: match proposed.agreement.own.value.as_ref().map(|value| &value.content) {
@@ -121,7 +121,7 @@ impl Steps for SyncContribution {
         let is_unselected =
             |key: GroupKey| selected.get(&Seat { key, subcommittee: *subcommittee }) == Some(&false);
         let is_nobody = sits.peek().is_some() && sits.all(|member| is_unselected(member.key));
-        is_nobody.then_some(Reason::NotAnAggregator)
+        if is_nobody { Some(Reason::NotAnAggregator) } else { None }
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {

@@ -20,10 +20,8 @@ impl Steps for Payload {
     }
 
     fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
-        view.duties
-            .get(&Duty::new(slot, DutyKind::Payload))?
-            .lacks_envelope
-            .then_some(Reason::LeaderDidNotPublish)
+        let state = view.duties.get(&Duty::new(slot, DutyKind::Payload))?;
+        if state.lacks_envelope { Some(Reason::LeaderDidNotPublish) } else { None }
     }
 
     fn is_signed(&self, view: View<'_>, slot: Slot, key: &GroupKey, signed: &Signed) -> bool {
@@ -68,7 +66,7 @@ fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
 }
 
 /// The decided block and its proposer, if the ledger has permitted the block. The block commits to its payload, so one permit covers both.
-fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
+fn permitted_block<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
     let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
     let ((key, proposal), permit) = decided(view, slot).zip(permit).ok_or(Reason::NotTheDecidedValue)?;
     permit.allows(key, Signed::Block(Arc::clone(proposal)).signing_root(view.spec()))?;
@@ -77,7 +75,7 @@ fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Pr
 
 /// The payload of that block, if this node may sign the block and its proposer built the payload itself.
 pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result<OwnPayload, Reason> {
-    let (_, proposal) = permitted(view, slot)?;
+    let (_, proposal) = permitted_block(view, slot)?;
     if proposal.block_root() != block || proposal.own_payload_root().is_none() {
         return Err(Reason::NotTheDecidedValue);
     }
@@ -86,7 +84,7 @@ pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result
 
 pub(crate) fn submitted(view: View<'_>, payload: &PayloadSignature) -> Result<Submitted, Reason> {
     let PayloadSignature { slot, root, signature } = *payload;
-    let (key, proposal) = permitted(view, slot)?;
+    let (key, proposal) = permitted_block(view, slot)?;
     // Until the payload is here, its fee recipient is only what the leader has said of it.
     if proposal.own_payload_root() != Some(root) || whole(view, slot).is_none() {
         return Err(Reason::NotTheDecidedValue);

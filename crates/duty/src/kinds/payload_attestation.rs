@@ -51,7 +51,7 @@ impl Steps for PayloadAttestation {
 
     fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, _question: &Question) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::PayloadAttestation))?;
-        matches!(state.phase, Phase::WithoutBlock).then_some(Reason::NoBlock)
+        if matches!(state.phase, Phase::WithoutBlock) { Some(Reason::NoBlock) } else { None }
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {

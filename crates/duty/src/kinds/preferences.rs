@@ -12,8 +12,10 @@ pub(super) struct Preferences;
 
 impl Steps for Preferences {
     fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        let proposer = view.proposer(slot).filter(|_| view.fork(slot) >= Fork::Gloas);
-        proposer.map(|duty| Seat::from(duty.key)).into_iter().collect()
+        match view.proposer(slot) {
+            Some(proposer) if view.fork(slot) >= Fork::Gloas => vec![Seat::from(proposer.key)],
+            _ => Vec::new(),
+        }
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {

@@ -34,8 +34,11 @@ impl Steps for Proposer {
     fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?;
         let Content::Proposer { proposal, .. } = state.decision()? else { return None };
-        (needs_payload(proposal) && state.whole_blocks.whole_of(proposal).is_none())
-            .then_some(Reason::LeaderDidNotPublish)
+        if needs_payload(proposal) && state.whole_blocks.whole_of(proposal).is_none() {
+            Some(Reason::LeaderDidNotPublish)
+        } else {
+            None
+        }
     }
 
     fn fetch(&self, view: View<'_>, slot: Slot) -> Option<Fetch> {

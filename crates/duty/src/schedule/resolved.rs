@@ -40,8 +40,9 @@ impl Resolved {
     /// Keeps the former duties of every kind that the new response lacks.
     pub(super) fn complete_with(&mut self, former: Resolved) {
         let is_former = |kind| self.unknown.contains(&kind) && !former.unknown.contains(&kind);
-        let (attesters, proposers, sync_members) =
-            (is_former(DutyKind::Attester), is_former(DutyKind::Proposer), is_former(DutyKind::SyncMessage));
+        let attesters = is_former(DutyKind::Attester);
+        let proposers = is_former(DutyKind::Proposer);
+        let sync_members = is_former(DutyKind::SyncMessage);
         let payload_committee = is_former(DutyKind::PayloadAttestation);
         if attesters {
             self.attester_dependent_root = former.attester_dependent_root;
@@ -66,7 +67,7 @@ impl Resolved {
         if !has_same_attesters {
             self.lagged.extend(former.lagging_since.map(|since| (since, self.resolved_in)));
         }
-        self.lagging_since = former.lagging_since.filter(|_| has_same_attesters || proposers);
+        self.lagging_since = if has_same_attesters || proposers { former.lagging_since } else { None };
         self.unknown.retain(|kind| former.unknown.contains(kind));
     }
 

@@ -68,7 +68,7 @@ fn an_ailing_beacon_node_names_the_right_validators_until_it_lacks_a_block_that_
         let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
         schedule.set_head(&window, head(head_slot, 0));
         schedule.resolve(&window, at(24, 0), duties(3, 1, &[24]));
-        schedule.note_ailing_source(&window, Epoch(3), stated.map(Slot));
+        schedule.note_unhealthy_source(&window, Epoch(3), stated.map(Slot));
         let attesters_lag = |schedule: &Schedule| {
             [25, 26].map(|slot| schedule.is_from_lagging_node(&window, attesting(slot)))
         };
@@ -87,7 +87,7 @@ fn a_head_that_confirms_the_duties_of_an_ailing_beacon_node_ends_the_doubt() {
     for (dependent_root, is_lagging) in [(1, false), (2, true)] {
         let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
         schedule.resolve(&window, at(24, 0), duties(3, 1, &[26]));
-        schedule.note_ailing_source(&window, Epoch(3), None);
+        schedule.note_unhealthy_source(&window, Epoch(3), None);
         schedule.set_head(&window, head(25, dependent_root));
         assert_eq!(schedule.is_from_lagging_node(&window, attesting(26)), is_lagging);
     }
@@ -108,7 +108,7 @@ fn only_the_slots_in_which_wrong_duties_counted_stay_in_doubt() {
             [(26, duties(3, first_root, &[])), (28, EpochDuties { unknown, ..duties(3, 1, &[]) })]
         {
             schedule.resolve(&window, at(slot, 0), told);
-            schedule.note_ailing_source(&window, Epoch(3), None);
+            schedule.note_unhealthy_source(&window, Epoch(3), None);
         }
         schedule.set_head(&window, head(29, 1));
         let in_doubt = (24..32).filter(|slot| schedule.is_from_lagging_node(&window, attesting(*slot)));
