@@ -35,7 +35,8 @@ const GENESIS: &str = r#"{"data":{"genesis_time":"1700000000","genesis_validator
 /// The answer to a call, if one is canned.
 pub(crate) fn answer(call: &Call) -> Option<Result<Answer, Problem>> {
     let canned = CANNED.with_borrow(Clone::clone)?;
-    let (status, mut headers) = (StatusCode::OK, HeaderMap::new());
+    let status = StatusCode::OK;
+    let mut headers = HeaderMap::new();
     for (name, value) in &canned.headers {
         if let Ok(value) = HeaderValue::from_str(value) {
             headers.insert(HeaderName::from_static(name), value);

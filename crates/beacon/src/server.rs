@@ -85,7 +85,8 @@ impl<B: Backend> Server<B> {
         registry: &mut Registry,
     ) -> Server<B> {
         let metrics = ServerMetrics::register(registry);
-        let (polled_answers, members) = (PolledAnswers::new(&spec, &metrics), ClusterValidators::default());
+        let polled_answers = PolledAnswers::new(&spec, &metrics);
+        let members = ClusterValidators::default();
         Server {
             app: Arc::new(App { backend, client, shares, spec, config, metrics, polled_answers, members }),
         }
@@ -137,7 +138,8 @@ pub struct ServerConfig {
 
 impl Default for ServerConfig {
     fn default() -> Self {
-        let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
+        let arch = std::env::consts::ARCH;
+        let os = std::env::consts::OS;
         ServerConfig {
             version: format!("phalanx/{}/{arch}-{os} (charon-compatible)", env!("CARGO_PKG_VERSION")),
             tls: None,

@@ -154,7 +154,7 @@ impl From<StakeEntry> for (GroupKey, Registered) {
     fn from(entry: StakeEntry) -> Self {
         let StakeRecord { pubkey, withdrawal_credentials, effective_balance } = entry.validator;
         let balance = Balance { actual: entry.balance, effective: effective_balance };
-        let waiting = (entry.status == ValidatorStatus::PendingInitialized).then_some(balance);
+        let waiting = if entry.status == ValidatorStatus::PendingInitialized { Some(balance) } else { None };
         (GroupKey(pubkey), Registered { withdrawal_credentials, waiting })
     }
 }

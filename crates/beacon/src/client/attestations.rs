@@ -27,15 +27,21 @@ impl Client {
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
-        let plainer_form =
-            committee.is_empty().then(|| PlainerForm::OlderPath(format!("{path}&committee_index=0")));
+        let plainer_form = if committee.is_empty() {
+            Some(PlainerForm::OlderPath(format!("{path}&committee_index=0")))
+        } else {
+            None
+        };
         let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
             data if data.slot == slot => Ok(data),
             data => Err(Problem::Malformed(format!("asked for slot {slot}, answered slot {}", data.slot))),
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
-        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, plainer_form, ..call }, read)
-            .await
+        self.first_answer(
+            Call { timeout: call.timeout.max(patience), needs_head: true, plainer_form, ..call },
+            read,
+        )
+        .await
     }
 
     /// The attestation data of the endpoint at this position, within the usual time.
@@ -101,7 +107,7 @@ impl Client {
             }
             Ok(aggregate)
         };
-        self.fullest(self.get("aggregate_attestation", path, Limits::AGGREGATE), read, worth).await
+        self.best_answer(self.get("aggregate_attestation", path, Limits::AGGREGATE), read, worth).await
     }
 
     /// Submits aggregates to all endpoints. An item is accepted if one endpoint accepts it or already has it.

@@ -51,7 +51,7 @@ impl Client {
         let query = query(randao_reveal, graffiti);
         let path = format!("/eth/v3/validator/blocks/{slot}?{query}&builder_boost_factor={builder_boost}");
         let supported = |name: &str| read::fork(name)?.supported().map_err(read::unsupported);
-        self.produce(preset, slot, self.get("proposal", path, Limits::BLOCK), supported).await
+        self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), supported).await
     }
 
     /// Requests a block of Gloas or later, with the payload if the beacon node builds it itself. The first arguments are those
@@ -80,7 +80,7 @@ impl Client {
                 json_body(builders),
                 Limits::BLOCK,
             );
-            self.produce(preset, slot, call.with_fork(Fork::Gloas), read::fork)
+            self.request_block(preset, slot, call.with_fork(Fork::Gloas), read::fork)
         };
         let mut produced = post(builders).await;
         if let Err(error) = &produced
@@ -96,13 +96,13 @@ impl Client {
         match produced {
             Err(error) if error.has_refusal() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
-                self.produce(preset, slot, self.get("proposal", path, Limits::BLOCK), read::fork).await
+                self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), read::fork).await
             }
             produced => produced,
         }
     }
 
-    async fn produce(
+    async fn request_block(
         &self,
         preset: Preset,
         slot: Slot,
@@ -132,7 +132,7 @@ impl Client {
                 }
             }
         };
-        let (produced, url) = self.first(call, read).await?;
+        let (produced, url) = self.first_answer(call, read).await?;
         if let Some(chosen) = url.map(|url| ChosenBuilder { block: produced.proposal.block_root(), url }) {
             let mut builders = self.inner.builders.lock();
             builders.push_front(chosen);
@@ -149,7 +149,7 @@ fn query(randao_reveal: SignatureBytes, graffiti: Option<Graffiti>) -> String {
 
 fn builder_url(answer: &Answer) -> Option<String> {
     let url = read::header(answer, BUILDER_URL)?;
-    (url.len() <= BUILDER_URL_MAX).then(|| url.to_owned())
+    if url.len() <= BUILDER_URL_MAX { Some(url.to_owned()) } else { None }
 }
 
 fn from_ssz(
@@ -188,7 +188,8 @@ fn from_json(
         data: &'a RawValue,
     }
     let entry: Entry<'_> = serde_json::from_slice(&answer.body).map_err(malformed)?;
-    let (fork, data) = (fork(&entry.version)?, entry.data.get().as_bytes());
+    let fork = fork(&entry.version)?;
+    let data = entry.data.get().as_bytes();
     let blinded = is_blinded(entry.execution_payload_blinded, entry.execution_payload_included)
         .ok_or_else(|| Problem::Malformed("missing field `execution_payload_blinded`".to_owned()))?;
     Ok(ProducedBlock {

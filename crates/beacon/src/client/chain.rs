@@ -21,7 +21,8 @@ impl Client {
         match known {
             Some(genesis) => Ok(genesis),
             None => {
-                self.first(self.get("genesis", "/eth/v1/beacon/genesis", Limits::SMALL), read::genesis).await
+                self.first_answer(self.get("genesis", "/eth/v1/beacon/genesis", Limits::SMALL), read::genesis)
+                    .await
             }
         }
     }
@@ -36,7 +37,7 @@ impl Client {
             let spec = read_spec(answer, genesis)?;
             self.inner.admit_spec(&spec).map(|()| spec)
         };
-        self.first(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
+        self.first_answer(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
     }
 
     /// The last epoch that the endpoint at this position in the configuration has finalized; `None` if it does not tell.
@@ -54,7 +55,7 @@ impl Client {
 
     /// The configuration exactly as the beacon node sends it, because some validator clients compare every key.
     pub(crate) async fn spec_json(&self) -> Result<Value, Error> {
-        self.first(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await
+        self.first_answer(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await
     }
 
     /// The sync status of the first synced endpoint, or of any other if none is synced.
@@ -63,11 +64,11 @@ impl Client {
     /// When no endpoint answers.
     pub async fn syncing(&self) -> Result<Syncing, Error> {
         let call = self.sync_status_call();
-        match self.first(call.clone(), |answer: &Answer| self.read_synced(answer)).await {
+        match self.first_answer(call.clone(), |answer: &Answer| self.read_synced(answer)).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem.is_behind()) =>
             {
-                self.first(call, |answer: &Answer| self.read_sync_status(answer)).await
+                self.first_answer(call, |answer: &Answer| self.read_sync_status(answer)).await
             }
             result => result,
         }
@@ -83,7 +84,7 @@ impl Client {
             version: String,
         }
         let call = self.get("node_version", "/eth/v1/node/version", Limits::SMALL);
-        self.first(call, |answer| read::data::<Entry>(answer).map(|entry| entry.version)).await
+        self.first_answer(call, |answer| read::data::<Entry>(answer).map(|entry| entry.version)).await
     }
 
     /// Peers of the first endpoint.
@@ -91,7 +92,8 @@ impl Client {
     /// # Errors
     /// When no endpoint answers.
     pub async fn peer_count(&self) -> Result<PeerCount, Error> {
-        self.first(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data).await
+        self.first_answer(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data)
+            .await
     }
 
     /// The block with this root; `None` when no endpoint knows it. A header for which `is_preferred` fails is returned
@@ -114,12 +116,12 @@ impl Client {
             summary if has_choice && !is_preferred(&summary) => Err(Problem::SecondBest),
             summary => Ok(summary),
         };
-        match self.first(call.clone(), preferred).await {
+        match self.first_answer(call.clone(), preferred).await {
             Ok(summary) => Ok(Some(summary)),
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem == Problem::SecondBest) =>
             {
-                self.first(call, named).await.map(Some)
+                self.first_answer(call, named).await.map(Some)
             }
             Err(error) if is_unknown(&error) => Ok(None),
             Err(error) => Err(error),
@@ -132,7 +134,7 @@ impl Client {
     /// When an endpoint failed and none of the others has a block there.
     pub async fn block_if_shown(&self, slot: Slot) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{slot}"), Limits::HEADER);
-        match self.first(call, summary).await {
+        match self.first_answer(call, summary).await {
             Err(error) if is_unknown(&error) => Ok(None),
             answer => answer.map(Some),
         }
@@ -144,7 +146,7 @@ impl Client {
     /// When no endpoint answers.
     pub async fn head(&self) -> Result<BlockSummary, Error> {
         let call = self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER);
-        self.first(Call { needs_head: true, ..call }, summary).await
+        self.first_answer(Call { needs_head: true, ..call }, summary).await
     }
 
     /// Root of the head block, from the first endpoint that has verified its head and is not syncing. Those that have the
@@ -167,12 +169,12 @@ impl Client {
             Entry { execution_optimistic: true, .. } => Err(Problem::Unverified),
             Entry { data, .. } => Ok(data.root),
         };
-        self.first(Call { needs_sync: true, ..self.head_root_call() }, verified).await
+        self.first_answer(Call { needs_sync: true, ..self.head_root_call() }, verified).await
     }
 
     /// The answer about the head's root exactly as the beacon node sends it.
     pub(crate) async fn head_root_json(&self) -> Result<Value, Error> {
-        self.first(self.head_root_call(), read::json).await
+        self.first_answer(self.head_root_call(), read::json).await
     }
 
     fn head_root_call(&self) -> Call {

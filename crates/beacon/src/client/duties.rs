@@ -32,7 +32,7 @@ impl Client {
         let config = &self.inner.config;
         let request = "attester_duties";
         let ask = |part| {
-            self.first(
+            self.first_answer(
                 at_head(Call::ask_json(config, request, &path, json_body(&part), Limits::DUTIES)),
                 read::json,
             )
@@ -59,7 +59,7 @@ impl Client {
     pub async fn proposer_duties(&self, epoch: Epoch) -> Result<Dependent<Vec<ProposerDuty>>, Error> {
         let ask = |version: &str| {
             let path = format!("/eth/{version}/validator/duties/proposer/{epoch}");
-            self.first(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
+            self.first_answer(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
         };
         match ask("v2").await {
             Err(error) if error.has_refusal() => ask("v1").await,
@@ -84,7 +84,7 @@ impl Client {
         let ask = |part| {
             let call =
                 Call::ask_json(config, "sync_committee_duties", &path, json_body(&part), Limits::DUTIES);
-            self.first(at_head(call), read::data)
+            self.first_answer(at_head(call), read::data)
         };
         let parts: Vec<Vec<SyncDuty>> = ask_in_parts(indices, usize::MAX, ask).await?;
         Ok(parts.into_iter().flatten().collect())
@@ -101,7 +101,7 @@ impl Client {
             Some(body) => Call::ask_json(&self.inner.config, name, path, body, Limits::DUTIES),
             None => self.get(name, path, Limits::DUTIES),
         };
-        self.first(at_head(call), read::json).await
+        self.first_answer(at_head(call), read::json).await
     }
 }
 

@@ -167,7 +167,8 @@ impl Endpoint {
                 problem => problem,
             });
         }
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let headers = response.headers().clone();
         Ok(Answer { status, headers, body: read_capped(response, call.limit).await? })
     }
 

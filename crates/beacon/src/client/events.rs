@@ -108,7 +108,7 @@ impl Listener {
                     self.connection = Some(connection);
                     EventItem::Event { name, data }
                 }
-                Err(problem) => self.lost(&connection, problem),
+                Err(problem) => self.handle_broken_stream(&connection, problem),
             };
         }
         let endpoint = self.next_endpoint().await;
@@ -117,7 +117,7 @@ impl Listener {
         let opened = unless_demoted(&self.client, endpoint.position, opening).await;
         if !matches!(opened, Err(Problem::TimedOut(_) | Problem::Demoted)) {
             // A timeout does not mean that the endpoint is unhealthy: a stalled chain has no events.
-            self.client.note(&endpoint, &opened);
+            self.client.update_health(&endpoint, &opened);
             self.client.log_result(
                 &endpoint,
                 "events",
@@ -139,7 +139,7 @@ impl Listener {
     /// Handles a broken stream. If it lasted, all endpoints are tried again, this one last. If it broke at once, it
     /// counts as a failed try, so that an endpoint that accepts and closes connections does not cause a busy loop. The
     /// endpoint's health does not change: proxies close streams now and then, and a stalled chain has no events.
-    fn lost(&mut self, connection: &Connection, problem: Problem) -> EventItem {
+    fn handle_broken_stream(&mut self, connection: &Connection, problem: Problem) -> EventItem {
         if connection.since.elapsed() > self.pause {
             self.pause = self.client.inner.config.backoff;
             self.to_try = VecDeque::from(self.client.order().preferred);
@@ -184,7 +184,7 @@ impl Connection {
     ) -> Result<Connection, Problem> {
         let response = match subscribe(client, &endpoint, topics).await {
             Err(problem) if problem.is_refusal() => {
-                let offered = offered(client, &endpoint, topics).await;
+                let offered = accepted_topics(client, &endpoint, topics).await;
                 endpoint.log_missing_topics(topics, &offered, &problem);
                 if offered.is_empty() {
                     return Err(problem);
@@ -254,7 +254,7 @@ impl Endpoint {
 }
 
 /// The topics that the endpoint accepts. Requests each of them separately.
-async fn offered(client: &Client, endpoint: &Endpoint, topics: &[String]) -> Vec<String> {
+async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]) -> Vec<String> {
     if topics.len() == 1 {
         return Vec::new();
     }

@@ -14,7 +14,8 @@ impl Client {
     /// When no endpoint accepts it.
     pub async fn submit_exit(&self, exit: &SignedVoluntaryExit) -> Result<(), Error> {
         let path = "/eth/v1/beacon/pool/voluntary_exits";
-        let (config, body) = (&self.inner.config, json_body(exit));
+        let config = &self.inner.config;
+        let body = json_body(exit);
         let call = Call::submit(config, "submit_voluntary_exit", path, MediaType::Json, body);
         match self.submit_to_all(call).await {
             Err(Error::Failed { failures, .. }) if failures.iter().any(has_exited) => Ok(()),

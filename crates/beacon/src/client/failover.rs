@@ -48,37 +48,38 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Failed`] with the problem of each endpoint that was asked.
-    pub(crate) async fn first<T: Send>(
+    pub(crate) async fn first_answer<T: Send>(
         &self,
         call: Call,
         read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
     ) -> Result<T, Error> {
         let order = if call.needs_head { self.order_by_head() } else { self.order() };
-        let started = self.begin(&call);
-        let outcome = self.race(order, &call, &read).await;
-        self.conclude(outcome, &call, started)
+        let started = self.begin_request(&call);
+        let outcome = self.race_endpoints(order, &call, &read).await;
+        self.finish_request(outcome, &call, started)
     }
 
     /// Returns the answer that is worth most among those that come within the grace time after the first.
     ///
     /// # Errors
     /// [`Error::Failed`] with the problem of each endpoint that was asked.
-    pub(crate) async fn fullest<T: Send>(
+    pub(crate) async fn best_answer<T: Send>(
         &self,
         call: Call,
         read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
         worth: impl Fn(&T) -> usize + Send + Sync,
     ) -> Result<T, Error> {
         let Order { preferred, reserve } = self.order();
-        let started = self.begin(&call);
-        let of_preferred = Box::pin(self.fullest_of(&preferred, &call, &read, &worth));
-        let of_reserve = Box::pin(self.race(Order { preferred: Vec::new(), reserve }, &call, &read));
-        let overdue_after = self.outlasts_timeout(&call).then_some(call.timeout);
+        let started = self.begin_request(&call);
+        let of_preferred = Box::pin(self.best_answer_of(&preferred, &call, &read, &worth));
+        let of_reserve =
+            Box::pin(self.race_endpoints(Order { preferred: Vec::new(), reserve }, &call, &read));
+        let overdue_after = if self.outlasts_timeout(&call) { Some(call.timeout) } else { None };
         let outcome = or_reserve(of_preferred, overdue_after, of_reserve).await;
-        self.conclude(outcome, &call, started)
+        self.finish_request(outcome, &call, started)
     }
 
-    async fn fullest_of<T: Send>(
+    async fn best_answer_of<T: Send>(
         &self,
         preferred: &[Arc<Endpoint>],
         call: &Call,
@@ -98,11 +99,16 @@ impl Client {
                 .flatten()
                 .any(|answer| answer.as_ref().is_err_and(|problem| !problem.is_own_fault()));
             let are_all_silent = running.all(|(endpoint, _)| endpoint.is_silent());
-            is_denied.then_some(if are_all_silent { Duration::ZERO } else { call.timeout })
+            if !is_denied {
+                return None;
+            }
+            Some(if are_all_silent { Duration::ZERO } else { call.timeout })
         };
-        let requests: Vec<_> = preferred.iter().map(|endpoint| self.attempt(endpoint, call, read)).collect();
+        let requests: Vec<_> =
+            preferred.iter().map(|endpoint| self.try_endpoint(endpoint, call, read)).collect();
         let answers = gather(requests, patience).await;
-        let (mut values, mut failures) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut failures = Vec::new();
         for (endpoint, answer) in preferred.iter().zip(answers) {
             match answer {
                 Some(Ok(value)) => values.push((endpoint.position, value)),
@@ -113,21 +119,23 @@ impl Client {
         values.into_iter().min_by_key(|(_, value)| Reverse(worth(value))).ok_or(failures)
     }
 
-    fn begin(&self, call: &Call) -> Instant {
+    fn begin_request(&self, call: &Call) -> Instant {
         self.inner.metrics.request(call.name);
         Instant::now()
     }
 
-    fn conclude<T>(&self, outcome: Outcome<T>, call: &Call, started: Instant) -> Result<T, Error> {
+    fn finish_request<T>(&self, outcome: Outcome<T>, call: &Call, started: Instant) -> Result<T, Error> {
         self.count_finished(call.name, started, outcome.is_err());
         let (position, value) = outcome.map_err(|failures| Error::Failed { request: call.name, failures })?;
-        self.source.iter().for_each(|source| _ = source.set(position));
+        if let Some(source) = &self.source {
+            let _ = source.set(position);
+        }
         Ok(value)
     }
 
     /// Asks the preferred endpoints. Then it turns to the reserve, one endpoint after the other, as long as all that were asked are
     /// overdue or have failed by their own fault.
-    async fn race<T: Send>(
+    async fn race_endpoints<T: Send>(
         &self,
         order: Order,
         call: &Call,
@@ -159,13 +167,13 @@ impl Client {
                 let started = Instant::now();
                 asked.push(Asked { endpoint: endpoint.clone(), overdue_at: started + call.timeout });
                 running.push(async move {
-                    let result = self.attempt(&endpoint, call, read).await;
+                    let result = self.try_endpoint(&endpoint, call, read).await;
                     (endpoint, started.elapsed(), result)
                 });
             } else if running.is_empty() {
                 return Err(failures);
             }
-            let overdue_at = asked.first().map(|one| one.overdue_at).filter(|_| outlasts_timeout);
+            let overdue_at = if outlasts_timeout { asked.first().map(|one| one.overdue_at) } else { None };
             tokio::select! {
                 Some((endpoint, took, result)) = running.next() => match result {
                     Ok(value) => {
@@ -198,7 +206,7 @@ impl Client {
     }
 
     /// Sends the request to one endpoint, and updates the endpoint's health from the result.
-    async fn attempt<T>(
+    async fn try_endpoint<T>(
         &self,
         endpoint: &Endpoint,
         call: &Call,
@@ -206,9 +214,15 @@ impl Client {
     ) -> Result<T, Problem> {
         let mut result = self.exchange(endpoint, call, read).await;
         if call.needs_sync && result.is_ok() && !self.is_known_in_sync(endpoint) {
-            result = self.sync_status(endpoint).await.ok().as_ref().and_then(admission).map_or(result, Err);
+            // A syncing beacon node may have answered from an old state, so its answer does not count.
+            let status = self.sync_status(endpoint).await;
+            if let Ok(status) = status
+                && let Some(problem) = sync_problem(&status)
+            {
+                result = Err(problem);
+            }
         }
-        self.note(endpoint, &result);
+        self.update_health(endpoint, &result);
         result
     }
 
@@ -223,10 +237,11 @@ impl Client {
     /// # Errors
     /// When the endpoint does not answer.
     pub async fn syncing_at(&self, position: usize) -> Result<Syncing, Error> {
-        let (endpoint, call) = (&self.inner.endpoints[position], self.sync_status_call());
-        let started = self.begin(&call);
+        let endpoint = &self.inner.endpoints[position];
+        let call = self.sync_status_call();
+        let started = self.begin_request(&call);
         let status = self.sync_status(endpoint).await;
-        self.note(endpoint, &status);
+        self.update_health(endpoint, &status);
         self.at(position).count_finished(call.name, started, status.is_err());
         status.map_err(|problem| Error::Failed {
             request: call.name,
@@ -234,11 +249,11 @@ impl Client {
         })
     }
 
-    /// Requests the sync status, and remembers what it admits.
+    /// Requests the sync status, and remembers whether the endpoint is behind.
     async fn sync_status(&self, endpoint: &Endpoint) -> Result<Syncing, Problem> {
         let status =
             self.exchange(endpoint, &self.sync_status_call(), &|answer| self.read_sync_status(answer)).await;
-        endpoint.health.lock().behind = status.as_ref().ok().and_then(admission);
+        endpoint.health.lock().behind = status.as_ref().ok().and_then(sync_problem);
         status
     }
 
@@ -255,10 +270,10 @@ impl Client {
         Ok(status)
     }
 
-    /// The same, but an endpoint that is not synced counts as failed, so that the next one is asked.
+    /// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is asked.
     pub(super) fn read_synced(&self, answer: &Answer) -> Result<Syncing, Problem> {
         let status = self.read_sync_status(answer)?;
-        admission(&status).map_or(Ok(status), Err)
+        sync_problem(&status).map_or(Ok(status), Err)
     }
 
     pub(super) fn sync_status_call(&self) -> Call {
@@ -278,7 +293,8 @@ async fn or_reserve<T>(
     overdue_after: Option<Duration>,
     reserve: impl Future<Output = Outcome<T>>,
 ) -> Outcome<T> {
-    let (mut preferred, mut reserve) = (pin!(preferred), pin!(reserve));
+    let mut preferred = pin!(preferred);
+    let mut reserve = pin!(reserve);
     let in_time = match overdue_after {
         Some(limit) => timeout(limit, &mut preferred).await.ok(),
         None => Some(preferred.as_mut().await),
@@ -320,8 +336,7 @@ fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, asked: &[Asked], call: &Call) ->
         && (!call.is_heavy() || asked.len() < HEAVY_AT_ONCE)
 }
 
-/// The problem that a sync status admits.
-fn admission(status: &Syncing) -> Option<Problem> {
+fn sync_problem(status: &Syncing) -> Option<Problem> {
     match status {
         Syncing { is_syncing: true, sync_distance, .. } => {
             Some(Problem::Syncing { distance: sync_distance.0 })

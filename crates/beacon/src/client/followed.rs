@@ -96,7 +96,8 @@ impl Client {
     /// Follows a head that the endpoint at this position has announced.
     pub fn follow_head(&self, source: usize, block: Root, is_optimistic: bool) {
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
-        let (head, since) = ((block, is_optimistic), Instant::now());
+        let head = (block, is_optimistic);
+        let since = Instant::now();
         let followed = followed.insert(Followed { head, source, since, sent: BTreeMap::new() });
         for event in announced[source].iter().chain(announced.iter().flatten()) {
             followed.offer(event, false, listeners);
@@ -128,7 +129,8 @@ impl Client {
     /// Whether the endpoint answers and has the followed head. That holds for a slot, because an endpoint whose events do not arrive
     /// may have a newer head by then.
     pub(super) fn has_head(&self, endpoint: &Endpoint) -> bool {
-        let (slot, is_silent) = (self.slot_duration(), endpoint.is_silent());
+        let slot = self.slot_duration();
+        let is_silent = endpoint.is_silent();
         let heads = self.inner.heads.lock();
         let is_fresh = heads.followed.as_ref().is_some_and(|followed| followed.since.elapsed() < slot);
         is_fresh && !is_silent && heads.is_followed_at(endpoint.position) == Some(true)

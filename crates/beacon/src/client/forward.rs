@@ -91,7 +91,7 @@ impl Client {
         let mut failures = Vec::new();
         for endpoint in self.ranked() {
             let send = || {
-                let body = (!bytes.is_empty()).then(|| reqwest::Body::from(bytes.clone()));
+                let body = if bytes.is_empty() { None } else { Some(reqwest::Body::from(bytes.clone())) };
                 self.forward_to(&endpoint, method.clone(), path, headers.clone(), body)
             };
             let sent = match send().await {
@@ -131,7 +131,7 @@ impl Client {
         };
         let limit = self.inner.config.forward_timeout;
         let result = timeout(limit, exchange).await.unwrap_or(Err(Problem::TimedOut(limit)));
-        self.note(endpoint, &result);
+        self.update_health(endpoint, &result);
         let response = result?;
         Ok(Forwarded {
             status: response.status(),

@@ -12,7 +12,8 @@ pub(super) async fn gather<T>(
     requests: Vec<impl Future<Output = T>>,
     patience: impl Fn(&[Option<T>]) -> Option<Duration>,
 ) -> Vec<Option<T>> {
-    let (mut answers, mut running) = (Vec::new(), FuturesUnordered::new());
+    let mut answers = Vec::new();
+    let mut running = FuturesUnordered::new();
     for (place, request) in requests.into_iter().enumerate() {
         answers.push(None);
         running.push(request.map(move |answer| (place, answer)));

@@ -70,7 +70,8 @@ impl Health {
     /// slow or busy one is still the same, and checking its network again would add load.
     pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
         let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
-            (self.failure, self.answered_at) = (None, Some(now));
+            self.failure = None;
+            self.answered_at = Some(now);
             self.behind = problem.cloned().or(self.behind.take());
             self.recoveries += u64::from(std::mem::take(&mut self.may_have_restarted));
             return false;

@@ -62,7 +62,8 @@ impl ClientMetrics {
         }
         let mut totals = self.totals.lock();
         let (seconds, count) = totals.entry(endpoint).or_default();
-        (*seconds, *count) = (*seconds + took.as_secs_f64(), *count + 1);
+        *seconds += took.as_secs_f64();
+        *count += 1;
     }
 
     pub(crate) fn set_using_fallback(&self, is_first_out_of_use: bool) {

@@ -22,7 +22,9 @@ impl Client {
     pub fn follow(&self, spec: &Spec) {
         *self.inner.genesis.write() = Some(spec.genesis);
         *self.inner.followed.write() = Some(spec.clone());
-        self.inner.endpoints.iter().for_each(|endpoint| endpoint.forget_network());
+        for endpoint in &self.inner.endpoints {
+            endpoint.forget_network();
+        }
     }
 
     /// Asks the endpoints for their configurations, and returns the answers in the configured order, also those that differ from the
@@ -50,7 +52,10 @@ impl Client {
     ) -> Vec<Result<Spec, EndpointFailure>> {
         let patience = self.inner.config.hedge_delay;
         let requests: Vec<_> = endpoints.iter().map(|endpoint| self.spec_of(endpoint)).collect();
-        let answers = gather(requests, |answers| is_enough(answers).then_some(patience)).await;
+        let time_left = |answers: &[Option<Result<Spec, Problem>>]| {
+            if is_enough(answers) { Some(patience) } else { None }
+        };
+        let answers = gather(requests, time_left).await;
         let results = answers.into_iter().map(|told| told.unwrap_or(Err(Problem::TimedOut(patience))));
         results
             .zip(endpoints)
@@ -67,7 +72,7 @@ impl Client {
             Ok(()) if inner.knows_chain() => endpoint.verified.store(true, Ordering::Release),
             Err(problem) if problem.is_other_chain() || matches!(problem, Problem::Malformed(_)) => {
                 endpoint.forget_network();
-                self.note::<()>(endpoint, &Err(problem));
+                self.update_health::<()>(endpoint, &Err(problem));
             }
             _ => {}
         }

@@ -25,7 +25,8 @@ impl Client {
         let json = call.body.as_ref().filter(|(media, _)| *media == MediaType::Json);
         let json: &[u8] = json.map_or(&[], |(_, body)| body);
         let list = || serde_json::from_slice::<Vec<&RawValue>>(json).ok().filter(|items| items.len() > 1);
-        let items = match (json.len() > PART_BYTES).then(list).flatten() {
+        let oversized_list = if json.len() > PART_BYTES { list() } else { None };
+        let items = match oversized_list {
             Some(items) => items,
             None => match self.exchange(endpoint, call, read).await {
                 Err(problem) if is_too_large(&problem) => list().ok_or(problem)?,
@@ -33,7 +34,8 @@ impl Client {
             },
         };
         let mut size = items.len().div_ceil(json.len().div_ceil(PART_BYTES).max(2));
-        let (mut start, mut outcome) = (0, None);
+        let mut start = 0;
+        let mut outcome = None;
         loop {
             let part = &items[start..items.len().min(start + size)];
             let call = Call { body: Some((MediaType::Json, json_body(&part))), ..call.clone() };
@@ -48,7 +50,7 @@ impl Client {
                 }
                 result => result,
             };
-            let joined = join(outcome, result, start);
+            let joined = join_results(outcome, result, start);
             start += part.len();
             if start == items.len() {
                 return joined;
@@ -59,15 +61,16 @@ impl Client {
 }
 
 /// The result of the earlier parts and of the one that begins at this position. The worse one counts.
-fn join<T>(
+fn join_results<T>(
     earlier: Option<Result<T, Problem>>,
     mut next: Result<T, Problem>,
     start: usize,
 ) -> Result<T, Problem> {
-    refused_items(&mut next)
-        .into_iter()
-        .flatten()
-        .for_each(|item| item.index = item.index.saturating_add(start));
+    if let Some(items) = refused_items(&mut next) {
+        for item in items {
+            item.index = item.index.saturating_add(start);
+        }
+    }
     let Some(mut earlier) = earlier else { return next };
     if let (Some(all), Some(more)) = (refused_items(&mut earlier), refused_items(&mut next)) {
         all.append(more);

@@ -32,7 +32,7 @@ impl Client {
         let path = format!("/eth/v1/validator/duties/ptc/{epoch}");
         let call =
             Call::ask_json(&self.inner.config, "ptc_duties", path, json_body(&indices), Limits::DUTIES);
-        self.first(call, read::json).await
+        self.first_answer(call, read::json).await
     }
 
     /// What the committee of `slot` votes on; none if no endpoint has seen a block of the slot, for then nobody votes. Some
@@ -58,7 +58,7 @@ impl Client {
         let path = "/eth/v1/validator/payload_attestation_data";
         let ask = |path| {
             let call = self.get("payload_attestation_data", path, Limits::SMALL);
-            self.first(Call { may_be_early: true, ..call }, read)
+            self.first_answer(Call { may_be_early: true, ..call }, read)
         };
         let sees_none = |answer: &Result<_, Error>| {
             let Err(Error::Failed { failures, .. }) = answer else { return false };

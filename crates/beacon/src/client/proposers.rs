@@ -33,7 +33,8 @@ impl Client {
     /// does no harm.
     pub async fn prepare_beacon_proposer(&self, preparations: &[ProposerPreparation]) -> Acknowledgements {
         let path = "/eth/v1/validator/prepare_beacon_proposer";
-        let (config, body) = (&self.inner.config, json_body(&preparations));
+        let config = &self.inner.config;
+        let body = json_body(&preparations);
         let call = Call::submit(config, "submit_proposal_preparations", path, MediaType::Json, body);
         self.send_to_each(&call, Refusal::Fault).await
     }
@@ -42,7 +43,8 @@ impl Client {
     /// Some beacon nodes go on reading them for the payloads that they build themselves; others refuse them, and rightly.
     pub async fn prepare_beacon_proposer_since_gloas(&self, preparations: &[ProposerPreparation]) {
         let path = "/eth/v1/validator/prepare_beacon_proposer";
-        let (config, body) = (&self.inner.config, json_body(&preparations));
+        let config = &self.inner.config;
+        let body = json_body(&preparations);
         let call = Call::submit(config, "submit_proposal_preparations", path, MediaType::Json, body);
         self.send_to_each(&call, Refusal::Expected).await;
     }
@@ -55,7 +57,8 @@ impl Client {
         preferences: &[SignedProposerPreferences],
     ) -> Acknowledgements {
         let path = "/eth/v1/validator/proposer_preferences";
-        let (config, body) = (&self.inner.config, json_body(&preferences));
+        let config = &self.inner.config;
+        let body = json_body(&preferences);
         let call = Call::submit(config, "submit_proposer_preferences", path, MediaType::Json, body);
         self.send_to_each(&call.with_fork(fork), Refusal::Fault).await
     }
@@ -64,7 +67,8 @@ impl Client {
     /// beacon nodes do not know the request.
     pub async fn submit_builder_preferences(&self, fork: Fork, preferences: &[BuilderPreferencesEntry]) {
         let path = "/eth/v1/validator/builder_preferences";
-        let (config, body) = (&self.inner.config, json_body(&preferences));
+        let config = &self.inner.config;
+        let body = json_body(&preferences);
         let call = Call::submit(config, "submit_builder_preferences", path, MediaType::Json, body);
         let timeout = config.submit_timeout.max(config.forward_timeout);
         let call = Call { timeout, ..call.with_fork(fork) };
@@ -81,8 +85,10 @@ impl Client {
         &self,
         registrations: &[SignedValidatorRegistration],
     ) -> Result<(), Error> {
-        let (request, path) = ("submit_validator_registrations", "/eth/v1/validator/register_validator");
-        let (config, body) = (&self.inner.config, json_body(&registrations));
+        let request = "submit_validator_registrations";
+        let path = "/eth/v1/validator/register_validator";
+        let config = &self.inner.config;
+        let body = json_body(&registrations);
         let call = Call::submit(config, request, path, MediaType::Json, body);
         let timeout = config.submit_timeout.max(config.forward_timeout);
         let acknowledgements = self.send_to_each(&Call { timeout, ..call }, Refusal::Excused).await;
@@ -98,11 +104,14 @@ impl Client {
     /// Submits to all endpoints in parallel. Returns when each has answered or timed out. Once one has accepted, those that are known to
     /// be silent are not waited for; their requests go on in the background.
     async fn send_to_each(&self, call: &Call, refusal: Refusal) -> Acknowledgements {
-        let (endpoints, started) = (self.receivers(), Instant::now());
+        let endpoints = self.receivers();
+        let started = Instant::now();
         self.inner.metrics.request(call.name);
         let mut submissions = Vec::new();
         for endpoint in &endpoints {
-            let (client, endpoint, call) = (self.clone(), endpoint.clone(), call.clone());
+            let client = self.clone();
+            let endpoint = endpoint.clone();
+            let call = call.clone();
             submissions.push(tokio::spawn(async move { client.send_to(&endpoint, &call, refusal).await }));
         }
         let answers = gather(submissions, |answers| {
@@ -111,7 +120,7 @@ impl Client {
                 .iter()
                 .zip(answers)
                 .any(|(endpoint, answer)| answer.is_none() && !endpoint.is_silent());
-            (is_accepted && !is_awaited).then_some(Duration::ZERO)
+            if is_accepted && !is_awaited { Some(Duration::ZERO) } else { None }
         });
         let mut acknowledgements = Vec::new();
         for (answer, endpoint) in answers.await.into_iter().zip(&endpoints) {

@@ -99,14 +99,16 @@ impl Client {
             return Ok(());
         }
         let path = format!("/eth/v1/beacon/execution_payload_envelopes{}", self.validation_query());
-        let (config, body) = (&self.inner.config, payload.to_ssz().into());
+        let config = &self.inner.config;
+        let body = payload.to_ssz().into();
         let mut headers = vec![(BLOBS_INCLUDED, has_blobs.to_string())];
         if has_blobs {
             // Older beacon nodes ask instead whether the payload is blinded, and take the same body.
             headers.push((PAYLOAD_BLINDED, false.to_string()));
         }
         let ssz = Call { headers, ..Call::submit(config, "submit_payload", path, MediaType::Ssz, body) };
-        let (ssz, signed) = (ssz.with_fork(payload.payload().fork()), payload.clone());
+        let ssz = ssz.with_fork(payload.payload().fork());
+        let signed = payload.clone();
         self.publish(Publication::new(published, ssz, move || signed.to_json(), until)).await
     }
 
@@ -136,9 +138,11 @@ impl Client {
     }
 
     async fn publish(&self, publication: Publication) -> Result<(), Error> {
-        let (publication, judges) = (Arc::new(publication), self.judges());
+        let publication = Arc::new(publication);
+        let judges = self.judges();
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
-            let (publication, is_judge) = (publication.clone(), judges.contains(&endpoint.position));
+            let publication = publication.clone();
+            let is_judge = judges.contains(&endpoint.position);
             async move { client.publish_until_accepted(&endpoint, is_judge, &publication).await }
         };
         match self.submit_each(publication.ssz.name, &judges, submit).await {
@@ -149,16 +153,19 @@ impl Client {
 
     fn block(&self, block: &SignedProposal, until: Instant) -> Publication {
         let is_for_relay = block.blinded() && block.fork() < Fork::Gloas;
-        let (name, path) = match is_for_relay {
-            true => ("submit_blinded_proposal", "/eth/v2/beacon/blinded_blocks"),
-            false => ("submit_proposal", "/eth/v2/beacon/blocks"),
+        let (name, path) = if is_for_relay {
+            ("submit_blinded_proposal", "/eth/v2/beacon/blinded_blocks")
+        } else {
+            ("submit_proposal", "/eth/v2/beacon/blocks")
         };
-        let (path, body) = (format!("{path}{}", self.validation_query()), block.to_ssz().into());
+        let path = format!("{path}{}", self.validation_query());
+        let body = block.to_ssz().into();
         let ssz = Call {
             headers: self.builder_url(block.block_root()).map(|url| (BUILDER_URL, url)).into_iter().collect(),
             ..Call::submit(&self.inner.config, name, path, MediaType::Ssz, body)
         };
-        let (ssz, signed) = (ssz.with_fork(block.fork()), block.clone());
+        let ssz = ssz.with_fork(block.fork());
+        let signed = block.clone();
         let published = Published::Block(block.block_root());
         Publication { is_for_relay, ..Publication::new(published, ssz, move || signed.to_json(), until) }
     }
@@ -182,10 +189,8 @@ impl Client {
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let mut pause = FIRST_PAUSE;
-        let mut media = match endpoint.takes_plainer_form(publication.ssz.name) {
-            true => MediaType::Json,
-            false => MediaType::Ssz,
-        };
+        let mut media =
+            if endpoint.takes_plainer_form(publication.ssz.name) { MediaType::Json } else { MediaType::Ssz };
         loop {
             let result = self.try_publish(endpoint, publication, media).await;
             self.log_result(endpoint, publication.ssz.name, result.as_ref().err());
@@ -227,7 +232,9 @@ impl Client {
         media: MediaType,
     ) -> Result<(), Problem> {
         let request = || {
-            let (client, endpoint, publication) = (self.clone(), endpoint.clone(), publication.clone());
+            let client = self.clone();
+            let endpoint = endpoint.clone();
+            let publication = publication.clone();
             let request =
                 tokio::spawn(async move { client.send_block(&endpoint, &publication, media).await });
             let ended = |_| Err(Problem::Broke("the node is shutting down".to_owned()));
@@ -268,9 +275,9 @@ impl Client {
         let has_it = match &problem {
             Problem::Unreachable(_) => false,
             Problem::Status { message, .. } | Problem::NotImported(message) if may_be_importing(message) => {
-                self.imports(endpoint, publication.published).await
+                self.imports_in_time(endpoint, publication.published).await
             }
-            _ => self.has(endpoint, publication.published).await,
+            _ => self.has_published(endpoint, publication.published).await,
         };
         if has_it {
             return Ok(());
@@ -282,9 +289,9 @@ impl Client {
     }
 
     /// Whether this endpoint has it within the time of an import.
-    async fn imports(&self, endpoint: &Endpoint, published: Published) -> bool {
+    async fn imports_in_time(&self, endpoint: &Endpoint, published: Published) -> bool {
         let end = Instant::now() + IMPORT;
-        while !self.has(endpoint, published).await {
+        while !self.has_published(endpoint, published).await {
             if Instant::now() >= end {
                 return false;
             }
@@ -301,12 +308,13 @@ impl Client {
                 preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
             Some(if is_awaited && !answers.contains(&Some(true)) { FIRST_PAUSE } else { Duration::ZERO })
         };
-        let requests: Vec<_> = preferred.iter().map(|endpoint| self.has(endpoint, published)).collect();
+        let requests: Vec<_> =
+            preferred.iter().map(|endpoint| self.has_published(endpoint, published)).collect();
         gather(requests, patience).await.contains(&Some(true))
     }
 
     /// Whether this endpoint has it.
-    async fn has(&self, endpoint: &Endpoint, published: Published) -> bool {
+    async fn has_published(&self, endpoint: &Endpoint, published: Published) -> bool {
         #[derive(Deserialize)]
         struct Header {
             root: Root,
@@ -360,7 +368,8 @@ impl Publication {
     ) -> Publication {
         let call = ssz.clone();
         let in_json = move || Call { body: Some((MediaType::Json, json().into())), ..call };
-        let (done, taken) = (CancellationToken::new(), CancellationToken::new());
+        let done = CancellationToken::new();
+        let taken = CancellationToken::new();
         Publication {
             published,
             ssz,

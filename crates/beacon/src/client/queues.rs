@@ -51,7 +51,7 @@ impl Client {
     /// # Errors
     /// When the healthiest endpoint does not tell.
     pub async fn pending_deposits(&self) -> Result<Vec<PendingDeposit>, Error> {
-        self.queue("pending_deposits", "pending_deposits").await
+        self.fetch_queue("pending_deposits", "pending_deposits").await
     }
 
     /// The partial withdrawals that wait, in their order.
@@ -59,7 +59,7 @@ impl Client {
     /// # Errors
     /// When the healthiest endpoint does not tell.
     pub async fn pending_withdrawals(&self) -> Result<Vec<PendingWithdrawal>, Error> {
-        self.queue("pending_partial_withdrawals", "pending_partial_withdrawals").await
+        self.fetch_queue("pending_partial_withdrawals", "pending_partial_withdrawals").await
     }
 
     /// The consolidations that wait, in their order.
@@ -67,7 +67,7 @@ impl Client {
     /// # Errors
     /// When the healthiest endpoint does not tell.
     pub async fn pending_consolidations(&self) -> Result<Vec<PendingConsolidation>, Error> {
-        self.queue("pending_consolidations", "pending_consolidations").await
+        self.fetch_queue("pending_consolidations", "pending_consolidations").await
     }
 
     /// All validators of the chain that are exiting. No route tells the end of the exit queue, but their last epochs show it.
@@ -76,7 +76,7 @@ impl Client {
     /// When the healthiest endpoint does not tell.
     pub async fn exiting_validators(&self) -> Result<Vec<Validator>, Error> {
         let listed: Vec<ValidatorEntry> =
-            self.queue("validators", "validators?status=active_exiting").await?;
+            self.fetch_queue("validators", "validators?status=active_exiting").await?;
         Ok(listed.into_iter().map(Validator::from).collect())
     }
 
@@ -90,7 +90,11 @@ impl Client {
         Ok(told.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))).collect())
     }
 
-    async fn queue<T: DeserializeOwned>(&self, name: &'static str, route: &str) -> Result<Vec<T>, Error> {
+    async fn fetch_queue<T: DeserializeOwned>(
+        &self,
+        name: &'static str,
+        route: &str,
+    ) -> Result<Vec<T>, Error> {
         let call = self.get(name, format!("{HEAD_STATE}/{route}"), QUEUE_BYTES);
         self.observe(Call { timeout: QUEUE_TIMEOUT, ..call }).await
     }

@@ -70,7 +70,9 @@ impl Client {
     /// Has the chain of each idle spare checked before its next request. Nothing else would show that it has missed a fork.
     pub fn recheck_idle_spares(&self) {
         let idle = self.inner.endpoints.iter().filter(|endpoint| self.is_idle(endpoint.position));
-        idle.for_each(|spare| spare.forget_network());
+        for spare in idle {
+            spare.forget_network();
+        }
     }
 
     /// The positions of the endpoints in the order in which they are asked now, and last the contradicted ones.

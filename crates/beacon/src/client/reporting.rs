@@ -48,15 +48,17 @@ impl Client {
     /// Notes whether a kind of request has failed at an endpoint, and returns whether the log should warn of that. It should once
     /// until the next success, and not for one of several endpoints while its condition may still come to explain the failure.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
-        let patience = match self.is_watched() && self.has_several() {
-            true => JUDGED_WITHIN_SLOTS * self.slot_duration(),
-            false => Duration::ZERO,
+        let patience = if self.is_watched() && self.has_several() {
+            JUDGED_WITHIN_SLOTS * self.slot_duration()
+        } else {
+            Duration::ZERO
         };
         let mut warnings = self.inner.endpoints[position].warnings.lock();
         if !has_failed {
             warnings.succeed(request);
+            return false;
         }
-        has_failed && warnings.fail(request, Instant::now(), patience)
+        warnings.fail(request, Instant::now(), patience)
     }
 
     /// Logs the problem of a submission or a stream, if it has one.
@@ -73,7 +75,7 @@ impl Client {
     }
 
     /// Updates the endpoint's health from the result of a request.
-    pub(crate) fn note<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
+    pub(crate) fn update_health<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
         let problem = result.as_ref().err();
         let (before, may_be_another, state) = {
             let mut health = endpoint.health.lock();
@@ -99,7 +101,7 @@ impl Client {
     /// slow or behind.
     pub(crate) fn note_submission<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
         if result.is_err() && endpoint.state() == State::Healthy {
-            self.note(endpoint, result);
+            self.update_health(endpoint, result);
         }
     }
 
@@ -145,7 +147,7 @@ mod tests {
             *client.inner.genesis.write() = Some(genesis);
             client.set_watched();
             let endpoint = &client.inner.endpoints[0];
-            client.note::<()>(endpoint, &Err(Problem::TimedOut(Duration::ZERO)));
+            client.update_health::<()>(endpoint, &Err(Problem::TimedOut(Duration::ZERO)));
             assert_eq!(endpoint.warnings.lock().states.contains(&State::Failing), warns);
         }
     }

@@ -74,7 +74,8 @@ impl Parser {
 /// All events of a stream that arrives in these pieces.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn read(pieces: &[&[u8]]) -> Result<VecDeque<Event>, TooLarge> {
-    let (mut parser, mut events) = (Parser::new(super::call::Limits::EVENT), VecDeque::new());
+    let mut parser = Parser::new(super::call::Limits::EVENT);
+    let mut events = VecDeque::new();
     pieces.iter().try_for_each(|piece| parser.push(piece, &mut events)).map(|()| events)
 }
 

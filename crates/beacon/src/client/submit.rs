@@ -25,7 +25,8 @@ impl Client {
     }
 
     async fn submit_judged(&self, call: Call, judges: &[usize]) -> Result<(), Error> {
-        let (request, call) = (call.name, Arc::new(call));
+        let request = call.name;
+        let call = Arc::new(call);
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
             let call = call.clone();
             async move { client.submit_to(&endpoint, &call).await }
@@ -76,8 +77,11 @@ impl Client {
             });
         }
         drop(sender);
-        let (mut failures, mut of_others) = (Vec::new(), Vec::new());
-        let (mut is_accepted, mut is_refused, mut may_recover) = (false, false, false);
+        let mut failures = Vec::new();
+        let mut of_others = Vec::new();
+        let mut is_accepted = false;
+        let mut is_refused = false;
+        let mut may_recover = false;
         while let Some((endpoint, result)) = results.recv().await {
             match (judges.contains(&endpoint.position), result) {
                 (true, Ok(())) => return Ok(()),
@@ -96,8 +100,10 @@ impl Client {
             }
         }
         // An endpoint that lacks the block refuses sound items, so it rejects nothing by itself.
-        let is_judged = failures.iter().any(|failure| refused(&failure.problem).is_some());
-        failures.extend(of_others.into_iter().filter(|other| is_judged || refused(&other.problem).is_none()));
+        let is_judged = failures.iter().any(|failure| refused_items(&failure.problem).is_some());
+        failures.extend(
+            of_others.into_iter().filter(|other| is_judged || refused_items(&other.problem).is_none()),
+        );
         Err(failures)
     }
 
@@ -154,16 +160,16 @@ impl Client {
         }
         let call = Call::submit(&self.inner.config, name, path, MediaType::Json, json_body(&items));
         match self.submit_judged(Call { fork, ..call }, &self.judges()).await {
-            Err(Error::Failed { request, failures }) => verdict(request, failures),
+            Err(Error::Failed { request, failures }) => combine_failures(request, failures),
             result => result,
         }
     }
 }
 
 /// Combines the failures of all endpoints: an item is refused only if each endpoint that checked the items refused it.
-fn verdict(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
+fn combine_failures(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
     let judged: Vec<&Vec<IndexedFailure>> =
-        failures.iter().filter_map(|failure| refused(&failure.problem)).collect();
+        failures.iter().filter_map(|failure| refused_items(&failure.problem)).collect();
     if judged.is_empty() {
         return Err(Error::Failed { request, failures });
     }
@@ -180,7 +186,7 @@ fn verdict(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), 
     if failures.is_empty() { Ok(()) } else { Err(Error::Rejected { request, failures }) }
 }
 
-fn refused(problem: &Problem) -> Option<&Vec<IndexedFailure>> {
+fn refused_items(problem: &Problem) -> Option<&Vec<IndexedFailure>> {
     match problem {
         // With a 5xx the list names items that could not be broadcast, not invalid ones. The submission is retried.
         Problem::Status { code: 400..=499, failures, .. } if !failures.is_empty() => Some(failures),
@@ -217,17 +223,17 @@ mod tests {
     #[test]
     fn an_item_is_refused_only_if_every_endpoint_refuses_it() {
         let failures = vec![endpoint(&[(0, "bad"), (1, "bad")]), endpoint(&[(1, "bad"), (2, "bad")])];
-        let Err(Error::Rejected { failures, .. }) = verdict("submit", failures) else {
+        let Err(Error::Rejected { failures, .. }) = combine_failures("submit", failures) else {
             panic!("item 1 is refused")
         };
         assert_eq!(failures.iter().map(|item| item.index).collect::<Vec<_>>(), [1]);
         let failures = vec![endpoint(&[(0, "bad")]), endpoint(&[(1, "bad")])];
-        assert!(verdict("submit", failures).is_ok(), "one endpoint accepted each item");
+        assert!(combine_failures("submit", failures).is_ok(), "one endpoint accepted each item");
         let failures = vec![endpoint(&[(0, "PriorAttestationKnown")])];
-        assert!(verdict("submit", failures).is_ok(), "an already known item is accepted");
+        assert!(combine_failures("submit", failures).is_ok(), "an already known item is accepted");
         let failures = vec![answering(500, &[(0, "could not broadcast")])];
         assert!(
-            matches!(verdict("submit", failures), Err(Error::Failed { .. })),
+            matches!(combine_failures("submit", failures), Err(Error::Failed { .. })),
             "no endpoint checked the items"
         );
     }

@@ -70,7 +70,8 @@ impl Client {
         let lists =
             [("beacon_committee_subscriptions", attesters), ("sync_committee_subscriptions", members)];
         for (name, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
-            let (call, started) = (self.subscription_call(name, json_body(&list)), Instant::now());
+            let call = self.subscription_call(name, json_body(&list));
+            let started = Instant::now();
             self.inner.metrics.request(name);
             let result = self.submit_in_parts(&self.inner.endpoints[position], &call, &accepted).await;
             self.at(position).count_finished(name, started, result.is_err());

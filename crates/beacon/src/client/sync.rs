@@ -42,7 +42,7 @@ impl Client {
                 found.beacon_block_root()
             )))
         };
-        self.fullest(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
+        self.best_answer(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
     }
 
     /// Submits sync committee messages to all endpoints. An item is accepted if one endpoint accepts it or already has

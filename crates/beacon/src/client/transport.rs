@@ -18,7 +18,10 @@ const MESSAGE_MAX: usize = 512;
 /// minimal container may have none.
 pub(crate) fn tls(config: &ClientConfig) -> Result<Option<rustls::ClientConfig>, Error> {
     let is_secure = config.endpoints.iter().any(|url| url.scheme() == "https");
-    is_secure.then(https::client_tls).transpose().map_err(|why| Error::Http { why })
+    if !is_secure {
+        return Ok(None);
+    }
+    https::client_tls().map(Some).map_err(|why| Error::Http { why })
 }
 
 /// The HTTP client.

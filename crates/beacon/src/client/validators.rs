@@ -112,7 +112,7 @@ impl Client {
                 ValidatorQuery { state: String::new(), ids: ids.to_vec(), statuses: wanted.statuses.clone() };
             let call =
                 Call::ask_json(&self.inner.config, "validators", &path, json_body(&part), Limits::VALIDATORS);
-            self.first(Call { timeout, ..call }, read::json)
+            self.first_answer(Call { timeout, ..call }, read::json)
         };
         let by_get = |ids: &[String]| {
             let call = self.get(
@@ -120,7 +120,7 @@ impl Client {
                 format!("{path}?{}", query(ids, &wanted.statuses)),
                 Limits::VALIDATORS,
             );
-            self.first(Call { timeout, ..call }, read::json)
+            self.first_answer(Call { timeout, ..call }, read::json)
         };
         let parts: Vec<ValidatorList<E>> = match ask_in_parts(&wanted.ids, IDS_PER_POST, by_post).await {
             Err(Error::Failed { failures, .. })
@@ -147,7 +147,7 @@ impl Client {
     /// One validator, exactly as the beacon node sends it.
     pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Box<RawValue>, Error> {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
-        self.first(self.get("validator", path, Limits::HEADER), read::json).await
+        self.first_answer(self.get("validator", path, Limits::HEADER), read::json).await
     }
 }
 
@@ -191,7 +191,7 @@ impl Client {
         let ask = |part| {
             let call =
                 Call::ask_json(&self.inner.config, "liveness", &path, json_body(&part), Limits::DUTIES);
-            self.first(call, read::data)
+            self.first_answer(call, read::data)
         };
         let answers: Vec<Vec<Liveness>> = ask_in_parts(validators, usize::MAX, ask).await?;
         Ok(answers.into_iter().flatten().map(|entry| (entry.index, entry.is_live)).collect())

@@ -19,7 +19,8 @@ pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
                        another program that sets no Origin header";
         return Err(ApiError::new(403, "web_page", message));
     }
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     if ![Method::GET, Method::HEAD, Method::POST].contains(method) {
         let message = format!("the Beacon API has no method {:.16}; use GET or POST", method.as_str());
         return Err(ApiError::new(405, "bad_method", message));

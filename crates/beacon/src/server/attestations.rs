@@ -60,8 +60,8 @@ pub(crate) async fn aggregate<B: Backend>(
     let encoding = accepted(&headers)?;
     let query = Query::of(&uri);
     let slot = query.required("slot")?;
-    let (data_root, committee) =
-        (query.required("attestation_data_root")?, query.required("committee_index")?);
+    let data_root = query.required("attestation_data_root")?;
+    let committee = query.required("committee_index")?;
     let fork = app.fork_of(slot)?;
     let aggregate = app.backend.aggregate(slot, data_root, committee).await?;
     Ok(answer::versioned(encoding, fork, aggregate, Attestation::to_ssz))

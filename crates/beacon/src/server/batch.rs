@@ -133,7 +133,8 @@ impl<T> Batch<T> {
     /// When there are items and none can be read.
     pub(crate) fn readable(self) -> Result<(Vec<usize>, Vec<T>), ApiError> {
         if let Some(first) = self.failures.first() {
-            let (unread, message) = (self.failures.len(), &first.message);
+            let unread = self.failures.len();
+            let message = &first.message;
             let message = format!("{unread} of {} {} cannot be read: {message}", self.submitted, self.name);
             if self.readable.is_empty() {
                 return Err(ApiError::bad_request(message));
@@ -152,7 +153,8 @@ impl<T> Batch<T> {
             return StatusCode::OK.into_response();
         }
         self.failures.sort_by_key(|failure| failure.index);
-        let (refused, submitted) = (self.failures.len(), self.submitted);
+        let refused = self.failures.len();
+        let submitted = self.submitted;
         let message = format!("{refused} of {submitted} {} were refused, the others accepted", self.name);
         ApiError::new(400, "items_refused", message).with_failures(self.failures)
     }

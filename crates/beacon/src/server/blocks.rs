@@ -169,17 +169,18 @@ struct Produced<'a> {
 }
 
 fn respond(proposal: &Proposal, encoding: MediaType) -> Response {
-    let (blinded, has_payload_beside) = (proposal.blinded(), proposal.fork() >= Fork::Gloas);
+    let blinded = proposal.blinded();
+    let has_payload_beside = proposal.fork() >= Fork::Gloas;
     // Without this Lodestar takes a blinded block for a builder's, and by default refuses to sign it.
-    let source = (proposal.is_payload_held() && !has_payload_beside).then_some("engine");
+    let source = if proposal.is_payload_held() && !has_payload_beside { Some("engine") } else { None };
     let body = match encoding {
         MediaType::Ssz => proposal.to_ssz().to_vec().into(),
         MediaType::Json => {
             let data = String::from_utf8(proposal.to_json()).expect("JSON is UTF-8");
             json_body(&Produced {
                 version: proposal.fork().name(),
-                execution_payload_blinded: (!has_payload_beside).then_some(blinded),
-                execution_payload_included: has_payload_beside.then_some(!blinded),
+                execution_payload_blinded: if has_payload_beside { None } else { Some(blinded) },
+                execution_payload_included: if has_payload_beside { Some(!blinded) } else { None },
                 execution_payload_source: source,
                 execution_payload_value: VALUE_WEI,
                 consensus_block_value: VALUE_WEI,

@@ -108,7 +108,7 @@ impl Connection {
 
     fn idle_since(&self) -> Option<Instant> {
         let state = self.state.lock();
-        (state.requests == 0).then_some(state.idle_since)
+        if state.requests == 0 { Some(state.idle_since) } else { None }
     }
 }
 

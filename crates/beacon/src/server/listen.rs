@@ -58,11 +58,13 @@ pub async fn serve(
 ) -> io::Result<()> {
     let mut tasks = JoinSet::new();
     let limiter = ConnectionLimiter::new(config.connections_max);
-    let (protocol, budget) = (protocol(config.idle_timeout), BodyBudget::new(config.bodies_max));
+    let protocol = protocol(config.idle_timeout);
+    let budget = BodyBudget::new(config.bodies_max);
     let handler = Arc::new(ConnectionHandler { protocol, config: config.clone(), router, budget });
-    while let Some((stream, peer, slot)) = next(&listener, &limiter, &shutdown).await {
+    while let Some((stream, peer, slot)) = next_connection(&listener, &limiter, &shutdown).await {
         while tasks.try_join_next().is_some() {}
-        let (handler, shutdown) = (handler.clone(), shutdown.clone());
+        let handler = handler.clone();
+        let shutdown = shutdown.clone();
         let serving = async move { handler.handle(stream, peer, &slot.connection, &shutdown).await };
         tasks.spawn(CONNECTION.scope((), serving));
     }
@@ -73,7 +75,7 @@ pub async fn serve(
 }
 
 /// The next connection, once it has a slot; `None` at shutdown.
-async fn next(
+async fn next_connection(
     listener: &TcpListener,
     limiter: &Arc<ConnectionLimiter>,
     shutdown: &CancellationToken,
@@ -179,7 +181,8 @@ impl ConnectionHandler {
         connection: &Arc<Connection>,
         request: Request<Incoming>,
     ) -> Result<Response, Infallible> {
-        let (active, reservation) = (connection.begin_request(), self.budget.reservation());
+        let active = connection.begin_request();
+        let reservation = self.budget.reservation();
         let request = request.map(|body| reservation.count(body));
         let response = TowerToHyperService::new(self.router.clone()).call(request).await?;
         Ok(response.map(|body| active.until_written(body)))

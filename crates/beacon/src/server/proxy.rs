@@ -56,7 +56,7 @@ pub(crate) async fn proxy<B: Backend>(
     }
     let wait = app.config.body_timeout;
     let late = |_| ApiError::new(408, "slow_body", format!("the body did not arrive within {wait:?}"));
-    let body = timeout(wait, begin(body)).await.map_err(late)??;
+    let body = timeout(wait, buffer_body(body)).await.map_err(late)??;
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
     let answer = app.client.forward(head.method, path, head.headers, body).await?;
     app.metrics.proxied(head.uri.path(), started.elapsed());
@@ -75,7 +75,7 @@ fn is_forwarded_post(path: &str) -> bool {
 }
 
 /// Buffers the body up to the limit. A larger one is streamed.
-async fn begin(body: Body) -> Result<ForwardBody, ApiError> {
+async fn buffer_body(body: Body) -> Result<ForwardBody, ApiError> {
     let mut rest = body.into_data_stream();
     let mut kept = BytesMut::new();
     while kept.len() <= KEPT_MAX {

@@ -112,7 +112,10 @@ where
 pub(crate) fn plain_id<'a>(text: &'a str, what: &str) -> Result<&'a str, ApiError> {
     let plain =
         !text.is_empty() && text.len() <= 128 && text.chars().all(|letter| letter.is_ascii_alphanumeric());
-    plain.then_some(text).ok_or_else(|| ApiError::bad_request(format!("{what} {text:.128?} is not valid")))
+    if !plain {
+        return Err(ApiError::bad_request(format!("{what} {text:.128?} is not valid")));
+    }
+    Ok(text)
 }
 
 /// The parameters of a query.

@@ -53,8 +53,8 @@ fn payload_routes<B: Backend>(table: Table<B>) -> Table<B> {
     let block = "/eth/v4/validator/blocks/{slot}";
     let envelope = "/eth/v1/validator/execution_payload_envelopes/{slot}/{block}";
     let data = "/eth/v1/validator/payload_attestation_data";
-    let (votes, preferences) =
-        ("/eth/v1/beacon/pool/payload_attestations", "/eth/v1/validator/proposer_preferences");
+    let votes = "/eth/v1/beacon/pool/payload_attestations";
+    let preferences = "/eth/v1/validator/proposer_preferences";
     let to_builders = "/eth/v1/validator/builder_preferences";
     table
         .get("propose_block_v4", block, blocks::produce_v4::<B>)
@@ -106,8 +106,8 @@ fn sync_committee_routes<B: Backend>(table: Table<B>) -> Table<B> {
 }
 
 fn validator_routes<B: Backend>(table: Table<B>) -> Table<B> {
-    let (register, prepare) =
-        ("/eth/v1/validator/register_validator", "/eth/v1/validator/prepare_beacon_proposer");
+    let register = "/eth/v1/validator/register_validator";
+    let prepare = "/eth/v1/validator/prepare_beacon_proposer";
     table
         .get("get_validators", "/eth/v1/beacon/states/{state}/validators", validators::by_query::<B>)
         .post("get_validators", "/eth/v1/beacon/states/{state}/validators", validators::by_body::<B>)

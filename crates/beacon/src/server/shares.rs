@@ -84,7 +84,8 @@ impl Shares {
         requested: &BTreeSet<GroupKey>,
     ) {
         let text = json.get();
-        let (mut changed, mut copied) = (String::with_capacity(text.len()), 0);
+        let mut changed = String::with_capacity(text.len());
+        let mut copied = 0;
         visit(json, path, &mut |key| {
             let group =
                 serde_json::from_str(key.get()).ok().and_then(|key: String| key.parse().ok()).map(GroupKey);

@@ -45,7 +45,8 @@ pub(crate) async fn contribution<B: Backend>(
 ) -> Result<Response, ApiError> {
     let encoding = accepted(&headers)?;
     let query = Query::of(&uri);
-    let (slot, subcommittee) = (query.required("slot")?, query.required("subcommittee_index")?);
+    let slot = query.required("slot")?;
+    let subcommittee = query.required("subcommittee_index")?;
     let block = query.required("beacon_block_root")?;
     let contribution = app.backend.contribution(slot, subcommittee, block).await?;
     Ok(answer::plain(encoding, contribution, SyncCommitteeContribution::to_ssz))

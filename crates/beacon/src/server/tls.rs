@@ -119,9 +119,9 @@ fn stamps(files: &TlsFiles) -> Stamps {
 }
 
 fn config(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
-    let chain = certificates(CERTIFICATE, &files.certificate)?;
+    let chain = read_certificates(CERTIFICATE, &files.certificate)?;
     let key = private_key(&files.key)?;
-    let clients = clients(files.client_authority.as_deref())?;
+    let clients = build_client_verifier(files.client_authority.as_deref())?;
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring speaks the default versions")
@@ -138,7 +138,7 @@ fn config(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
     Ok(config)
 }
 
-fn clients(authority: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+fn build_client_verifier(authority: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     let Some(path) = authority else { return Ok(Arc::new(NoClientAuth)) };
     let unusable = |why: String| TlsError::Unusable {
         what: AUTHORITY,
@@ -146,10 +146,10 @@ fn clients(authority: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, TlsE
         why,
         remedy: "Give the clients' certificates, or that of the authority that signed them",
     };
-    https::client_verifier(certificates(AUTHORITY, path)?).map_err(unusable)
+    https::client_verifier(read_certificates(AUTHORITY, path)?).map_err(unusable)
 }
 
-fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn read_certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let pem = read(what, path)?;
     let unusable = |why: String| TlsError::Unusable {
         what,
