@@ -43,9 +43,10 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
 
 /// The socket of a direct address. A host name has none.
 pub(crate) fn socket_of(address: &Multiaddr) -> Option<(Transport, SocketAddr)> {
-    let (Protocol::Tcp(port) | Protocol::Udp(port)) =
-        address.iter().nth(1).filter(|_| is_dialable(address))?
-    else {
+    if !is_dialable(address) {
+        return None;
+    }
+    let (Protocol::Tcp(port) | Protocol::Udp(port)) = address.iter().nth(1)? else {
         return None;
     };
     Some((transport_of(address), SocketAddr::new(ip_of(address)?, port)))
@@ -61,10 +62,13 @@ pub fn ipv4_and_port(address: &Multiaddr) -> Option<(Ipv4Addr, u16)> {
 
 /// The QUIC address with the host and the port of a TCP address. No router lies on the way to a loopback address, so it has none.
 pub(crate) fn quic_twin(address: &Multiaddr) -> Option<Multiaddr> {
+    if !is_dialable(address) || is_loopback(address) {
+        return None;
+    }
     let mut parts = address.iter();
-    let (host, Protocol::Tcp(port)) = (parts.next()?, parts.next()?) else { return None };
-    let twin = Multiaddr::from(host).with(Protocol::Udp(port)).with(Protocol::QuicV1);
-    Some(twin).filter(|_| is_dialable(address) && !is_loopback(address))
+    let host = parts.next()?;
+    let Protocol::Tcp(port) = parts.next()? else { return None };
+    Some(Multiaddr::from(host).with(Protocol::Udp(port)).with(Protocol::QuicV1))
 }
 
 /// The relay of a circuit. `None` for a direct address.
@@ -163,7 +167,11 @@ pub(crate) fn for_others(listening: impl IntoIterator<Item = Multiaddr>) -> Vec<
 /// The addresses that the operator names, each with its QUIC twin if the host listens for QUIC.
 pub(crate) fn with_twins(external: &[Multiaddr], listening: &[Multiaddr]) -> Vec<Multiaddr> {
     let has_quic = listening.iter().any(|address| transport_of(address) == Transport::Quic);
-    external.iter().cloned().chain(external.iter().filter(|_| has_quic).filter_map(quic_twin)).collect()
+    let mut addresses = external.to_vec();
+    if has_quic {
+        addresses.extend(external.iter().filter_map(quic_twin));
+    }
+    addresses
 }
 
 /// The addresses in their order, without repetitions.

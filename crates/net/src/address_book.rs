@@ -72,7 +72,10 @@ impl AddressBook {
     /// The peer has a direct connection from this address. One that it has dialled over TCP has a port on which nobody listens, so
     /// the port is taken from its known addresses.
     pub(crate) fn see(&mut self, peer: PeerIndex, remote: &Multiaddr, is_dialled: bool) {
-        let Some((transport, mut socket)) = socket_of(remote).filter(|_| is_public(remote)) else { return };
+        let Some((transport, mut socket)) = socket_of(remote) else { return };
+        if !is_public(remote) {
+            return;
+        }
         if transport == Transport::Tcp && !is_dialled {
             let known = self.of(peer).iter().filter_map(socket_of).find(|(known, _)| *known == transport);
             let Some((_, known)) = known else { return };

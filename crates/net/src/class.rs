@@ -47,7 +47,8 @@ const SHARED: [(Class, Dialect, &str); 4] = [
 impl Dialect {
     /// The dialect of a protocol whose streams carry many messages. `None` for any other protocol.
     pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Dialect> {
-        SHARED.into_iter().find_map(|(_, dialect, id)| (id == protocol.as_ref()).then_some(dialect))
+        let (_, dialect, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
+        Some(dialect)
     }
 }
 
@@ -97,7 +98,12 @@ impl Class {
 
     /// The protocol of a stream that carries one message in that dialect.
     pub(crate) fn protocol_in(self, dialect: Dialect) -> StreamProtocol {
-        self.shared_protocols().next().filter(|_| dialect == Dialect::Fast).unwrap_or(self.protocol())
+        if dialect == Dialect::Fast
+            && let Some(shared) = self.shared_protocols().next()
+        {
+            return shared;
+        }
+        self.protocol()
     }
 
     /// The protocols of a running cluster.
@@ -108,7 +114,8 @@ impl Class {
     }
 
     pub(crate) fn of(protocol: &StreamProtocol) -> Option<Class> {
-        let shared = SHARED.into_iter().find_map(|(class, _, id)| (id == protocol.as_ref()).then_some(class));
+        let shared =
+            SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref()).map(|(class, _, _)| class);
         match protocol.as_ref() {
             OLD_PRIORITIES => Some(Class::Priorities),
             protocol => shared.or(Class::ALL.into_iter().find(|class| class.id() == protocol)),

@@ -104,7 +104,10 @@ pub(crate) async fn read(
 pub(crate) async fn first_byte(stream: &mut (impl AsyncRead + Unpin)) -> Result<Option<u8>, FrameError> {
     let mut byte = [0];
     let read = stream.read(&mut byte).await.map_err(FrameError::Io)?;
-    Ok((read > 0).then_some(byte[0]))
+    if read == 0 {
+        return Ok(None);
+    }
+    Ok(Some(byte[0]))
 }
 
 /// Like `read`, for a frame whose first byte has been read.

@@ -115,7 +115,8 @@ impl Handshakes {
 
     fn admit(&self, remote: &Multiaddr, abort: AbortHandle) -> Place {
         let mut table = self.0.lock();
-        let (source, number) = (table.source_of(remote), table.next);
+        let source = table.source_of(remote);
+        let number = table.next;
         table.next += 1;
         if let Some((_, displaced)) = table.to_displace(source).and_then(|old| table.pending.remove(&old)) {
             displaced.abort();
@@ -126,9 +127,12 @@ impl Handshakes {
     }
 
     /// Remembers the address at which a peer has proved its identity.
-    fn note(&self, peer: &PeerId, remote: &Multiaddr) {
+    fn note_proved_address(&self, peer: &PeerId, remote: &Multiaddr) {
         let is_relayed = remote.iter().any(|part| part == Protocol::P2pCircuit);
-        let Some(address) = address_of(remote).filter(|_| !is_relayed) else { return };
+        if is_relayed {
+            return;
+        }
+        let Some(address) = address_of(remote) else { return };
         if let Some(Addresses { proved, .. }) = self.0.lock().peers.get_mut(peer) {
             proved.retain(|known| *known != address);
             proved.push_front(address);
@@ -173,10 +177,13 @@ impl Table {
         {
             return Some(*oldest);
         }
+        if self.pending.len() < self.most {
+            return None;
+        }
         let first_to_go = sources.into_iter().max_by_key(|(source, (oldest, count))| {
             (source.is_stranger(), *count, std::cmp::Reverse(*oldest))
         });
-        first_to_go.map(|(_, (oldest, _))| oldest).filter(|_| self.pending.len() >= self.most)
+        first_to_go.map(|(_, (oldest, _))| oldest)
     }
 
     fn report_dropped(&mut self, latest: &Multiaddr) {
@@ -217,8 +224,10 @@ impl Transport for Limited {
         address: Multiaddr,
         options: DialOpts,
     ) -> Result<Self::Dial, TransportError<io::Error>> {
-        let (dial, handshakes) = (self.transport.dial(address.clone(), options)?, self.handshakes.clone());
-        Ok(async move { dial.await.inspect(|(peer, _)| handshakes.note(peer, &address)) }.boxed())
+        let dial = self.transport.dial(address.clone(), options)?;
+        let handshakes = self.handshakes.clone();
+        Ok(async move { dial.await.inspect(|(peer, _)| handshakes.note_proved_address(peer, &address)) }
+            .boxed())
     }
 
     fn poll(
@@ -237,7 +246,7 @@ impl Transport for Limited {
                 let ended = Abortable::new(handshake, registration).await;
                 let connection =
                     ended.map_err(|_| io::Error::other("it has made room for a newer handshake"))??;
-                place.0.note(&connection.0, &remote);
+                place.0.note_proved_address(&connection.0, &remote);
                 drop(place);
                 Ok(connection)
             };
@@ -268,8 +277,8 @@ mod tests {
         let limits = Limits { pending_connections: 4, pending_per_source: 3, ..Limits::default() };
         let configured = [parse("10.0.0.1")];
         let handshakes = Handshakes::new([(peer, &configured[..])].into_iter(), &limits, Counter::default());
-        handshakes.note(&peer, &parse("2001:db8:1:1::1"));
-        handshakes.note(&PeerId::random(), &parse("10.9.9.9"));
+        handshakes.note_proved_address(&peer, &parse("2001:db8:1:1::1"));
+        handshakes.note_proved_address(&PeerId::random(), &parse("10.9.9.9"));
         let admit = |remote: &&str| {
             let abort = AbortHandle::new_pair().0;
             (handshakes.admit(&parse(remote), abort.clone()), abort)

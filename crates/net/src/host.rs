@@ -91,7 +91,8 @@ impl Host {
     ) -> Result<(Host, mpsc::Receiver<Event>), Error> {
         require_order(&config.host.peers)?;
         let metrics = Metrics::register(registry);
-        let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let shutdown = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let protocols = Class::protocols();
         let software =
             Software { version: &config.about.version, purpose: Purpose::Cluster(config.key_shares) };
@@ -316,7 +317,8 @@ impl Host {
     }
 
     fn send(&self, class: Class, to: impl Iterator<Item = PeerIndex>, content: Content, expires: Instant) {
-        let (outgoing, now) = (Outgoing::new(content), Instant::now());
+        let outgoing = Outgoing::new(content);
+        let now = Instant::now();
         for peer in to {
             let Some(outbox) = self.0.outboxes.get(&(peer, class)) else { continue };
             let dropped = outbox.push(QueuedMessage { outgoing: outgoing.clone(), expires }, now);

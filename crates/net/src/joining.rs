@@ -138,7 +138,8 @@ impl Host {
         limits: QuestionLimits,
     ) -> Result<(Host, mpsc::Receiver<Question>), Error> {
         let QuestionLimits { question_bytes, answer_bytes } = limits;
-        let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let shutdown = CancellationToken::new();
+        let tasks = TaskTracker::new();
         config.limits.redial_cap = config.limits.redial_cap.min(REDIAL_CAP);
         let software = Software { version: env!("CARGO_PKG_VERSION"), purpose };
         let metrics = Metrics::register(&mut Registry::default());
@@ -201,10 +202,11 @@ impl Host {
     /// It did not answer. The caller may ask again after a pause.
     pub async fn ask(&self, peer: PeerIndex, question: &[u8]) -> Result<Bytes, Unanswered> {
         let answer = timeout(TIMEOUT, self.try_ask(peer, question)).await;
-        answer.ok().flatten().ok_or(match self.was_connected.load(Ordering::Relaxed) {
-            true => Unanswered::Refused,
-            false => Unanswered::Unreachable,
-        })
+        match answer {
+            Ok(Some(answer)) => Ok(answer),
+            _ if self.was_connected.load(Ordering::Relaxed) => Err(Unanswered::Refused),
+            _ => Err(Unanswered::Unreachable),
+        }
     }
 
     async fn try_ask(&self, peer: PeerIndex, question: &[u8]) -> Option<Bytes> {

@@ -34,7 +34,8 @@ pub(crate) async fn listen<B: NetworkBehaviour>(
             _ => listen_error(address, &error.to_string()),
         })?;
     }
-    let (mut free, mut busy) = (Vec::new(), Vec::new());
+    let mut free = Vec::new();
+    let mut busy = Vec::new();
     for address in extras(addresses) {
         match try_port(&address) {
             Ok(()) => free.push(address),
@@ -66,9 +67,10 @@ pub(crate) fn extras(configured: &[Multiaddr]) -> Vec<Multiaddr> {
         .iter()
         .filter(|(transport, socket)| *transport == Transport::Tcp && !socket.ip().is_loopback())
     {
-        let hosts: &[IpAddr] = match socket.ip().is_unspecified() {
-            true => &[Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()],
-            false => &[socket.ip()],
+        let hosts: &[IpAddr] = if socket.ip().is_unspecified() {
+            &[Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]
+        } else {
+            &[socket.ip()]
         };
         for (transport, host) in [Transport::Tcp, Transport::Quic]
             .into_iter()

@@ -111,7 +111,8 @@ impl PortMapping {
         own: Vec<(Transport, SocketAddr)>,
         gateway: impl Fn() -> Option<Gateway> + Send + 'static,
     ) -> PortMapping {
-        let ((told, state), (stop, stopped)) = (watch::channel(Mapping::None), oneshot::channel());
+        let (told, state) = watch::channel(Mapping::None);
+        let (stop, stopped) = oneshot::channel();
         let (report, progress) = mpsc::sync_channel(1);
         if !own.is_empty() {
             let mut mapper = Mapper::new(own);

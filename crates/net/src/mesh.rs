@@ -172,7 +172,8 @@ async fn connect(
         other_programs: found,
         other_shares: watch::Sender::default(),
     };
-    let (connected, other_shares) = (told.connected.subscribe(), told.other_shares.subscribe());
+    let connected = told.connected.subscribe();
+    let other_shares = told.other_shares.subscribe();
     let queries = Queries::start(&host.relays, tasks, shutdown);
     let queries = queries.map_err(|error| Error::Transport(error.to_string()))?;
     let driver = Driver::new(

@@ -234,7 +234,8 @@ impl Metrics {
 
     /// A message was written to a peer.
     pub(crate) fn sent(&self, peer: &str, class: Class, bytes: usize, took: Duration) {
-        let (peer, protocol) = (peer.to_owned(), class.id());
+        let peer = peer.to_owned();
+        let protocol = class.id();
         let traffic = Traffic { peer: peer.clone(), protocol, transport: "tcp" };
         self.sent_bytes.get_or_create(&traffic).inc_by(bytes as u64);
         let sent = Sent { peer, protocol, topic: class.name() };

@@ -98,7 +98,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
     /// Reads and writes the frames of all streams, until the socket has to wait or the other side opens a stream.
-    fn exchange(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
+    fn exchange_frames(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
         let Poll::Ready(opened) = self.share.during(|| self.yamux.poll_next_inbound(cx)) else {
             return Ok(());
         };
@@ -106,7 +106,9 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
         let stream = Stream::new(opened, &self.share, &self.closing, true);
         if self.backlog.len() < BACKLOG {
             self.backlog.push_back(stream);
-            self.taker.take().into_iter().for_each(Waker::wake);
+            if let Some(taker) = self.taker.take() {
+                taker.wake();
+            }
         }
         // More frames may be waiting, and the socket wakes nobody for them.
         cx.waker().wake_by_ref();
@@ -122,17 +124,20 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Connection<C> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
-        self.exchange(cx)?;
+        self.exchange_frames(cx)?;
         Poll::Pending
     }
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
         if self.backlog.is_empty() {
-            self.exchange(cx)?;
+            self.exchange_frames(cx)?;
         }
-        let stream = self.backlog.pop_front();
-        self.taker = stream.is_none().then(|| cx.waker().clone());
-        stream.map_or(Poll::Pending, |stream| Poll::Ready(Ok(stream)))
+        let Some(stream) = self.backlog.pop_front() else {
+            self.taker = Some(cx.waker().clone());
+            return Poll::Pending;
+        };
+        self.taker = None;
+        Poll::Ready(Ok(stream))
     }
 
     fn poll_outbound(

@@ -80,7 +80,7 @@ impl Outgoing {
             (Content::Encoded(_), _) | (_, Dialect::Fast) => false,
             (_, Dialect::Charon) => self.weight() >= HEAVY,
         };
-        (!is_slow).then(|| self.encoded(dialect))
+        if is_slow { None } else { Some(self.encoded(dialect)) }
     }
 
     /// The frame, however long it takes. The message must exist in the dialect. `None` if the runtime is shutting down.

@@ -136,7 +136,7 @@ pub fn listen(tcp: &[SocketAddr], udp: &[SocketAddr]) -> Vec<crate::Multiaddr> {
 /// The configured relays. A relay that cannot be asked for its address must not stop the node.
 pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
     let is_secure = |source: &crate::RelaySource| matches!(source, crate::RelaySource::Url(url) if url.scheme() == "https");
-    let tls = sources.iter().any(is_secure).then(https::client_tls).transpose();
+    let tls = if sources.iter().any(is_secure) { https::client_tls().map(Some) } else { Ok(None) };
     let tls = tls.unwrap_or_else(|why| {
         tracing::warn!(topic = "p2p", why, "relays with an https:// address cannot be asked");
         None
@@ -194,7 +194,9 @@ pub fn name(peers: &mut [crate::PeerConfig], names: &[String]) -> Result<(), Set
             peers.len()
         ));
     }
-    peers.iter_mut().zip(names).for_each(|(peer, name)| peer.name = Some(name.clone()));
+    for (peer, name) in peers.iter_mut().zip(names) {
+        peer.name = Some(name.clone());
+    }
     Ok(())
 }
 

@@ -54,9 +54,8 @@ impl MessageReceiver {
     async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, protocol, mut stream, slot } = inbound;
         let roster = &self.decoder.roster;
-        let (Some(from), Some(class)) = (roster.index(&peer), Class::of(&protocol)) else {
-            return;
-        };
+        let Some(from) = roster.index(&peer) else { return };
+        let Some(class) = Class::of(&protocol) else { return };
         let _counted = self.decoder.metrics.stream(roster.name(from), class, "inbound");
         let handled = match Dialect::of_shared(&protocol) {
             Some(dialect) => self.handle_all(from, (class, dialect), &mut stream).await,
@@ -79,7 +78,8 @@ impl MessageReceiver {
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
-        let mut first_limit = (dialect == Dialect::Fast).then(|| class.frame_limit(&self.limits));
+        let mut first_limit =
+            if dialect == Dialect::Fast { Some(class.frame_limit(&self.limits)) } else { None };
         while let Some(first) = frame::first_byte(stream).await.map_err(broken)? {
             let deadline = Instant::now() + self.limits.receive_deadline;
             let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);

@@ -114,7 +114,7 @@ impl RelayHost {
     /// # Errors
     /// When an address cannot be listened on.
     pub async fn start(config: RelayHostConfig, registry: &mut Registry) -> Result<RelayHost, Error> {
-        let mut swarm = build(&config)?;
+        let mut swarm = build_swarm(&config)?;
         let early = listeners::listen(&mut swarm, &config.listen).await?.early;
         let (told, addresses) = watch::channel(Vec::new());
         let mut relaying = Relaying {
@@ -125,7 +125,9 @@ impl RelayHost {
             metrics: Metrics::register(registry),
         };
         relaying.tell_addresses();
-        early.into_iter().for_each(|event| relaying.on_event(event));
+        for event in early {
+            relaying.on_event(event);
+        }
         let shutdown = CancellationToken::new();
         let task = tokio::spawn(relaying.run(shutdown.clone()));
         Ok(RelayHost { addresses, task: Some(task), shutdown })
@@ -209,13 +211,14 @@ impl Relaying {
     }
 }
 
-fn build(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
+fn build_swarm(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
     let limits = config.limits;
     let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     // A relay holds what slow receivers have not taken yet, which only the windows of its few streams bound.
     let muxer = || Yamux { streams: STREAMS_PER_CONNECTION, unread: Allowance::of_its_own(usize::MAX) };
     let keys = key_pair(&config.key);
-    let (public_key, version) = (keys.public(), config.version.clone());
+    let public_key = keys.public();
+    let version = config.version.clone();
     let relay = relay::Behaviour::new(public_key.to_peer_id(), relay_config(&limits));
     let behaviour = Behaviour {
         address_limit: address_limit::Behaviour::new(limits.connections_per_address),

@@ -121,7 +121,7 @@ impl PeerSender {
                     // An offer on a dead connection must not hold up the peer's next session.
                     let ended = connected.wait_for(|now| self.session(now) != Some(session));
                     tokio::select! {
-                        result = self.offer_shared() => self.send_again(shared.offered(result)),
+                        result = self.offer_shared_stream() => self.requeue_messages(shared.offered(result)),
                         true = ended.map(|ended| ended.is_ok()) => continue,
                     }
                 }
@@ -161,7 +161,7 @@ impl PeerSender {
     }
 
     /// Puts back messages that may not have arrived.
-    fn send_again(&self, messages: impl IntoIterator<Item = QueuedMessage>) {
+    fn requeue_messages(&self, messages: impl IntoIterator<Item = QueuedMessage>) {
         for message in messages.into_iter().filter(|message| message.outgoing.is_repeated()) {
             let dropped = self.outbox.push(message, Instant::now());
             self.metrics.count_dropped(&self.name, self.class, dropped);
@@ -169,7 +169,7 @@ impl PeerSender {
     }
 
     /// Offers a stream for many messages. The peer's answer shows its dialect. `None` if it wants a stream for each message.
-    async fn offer_shared(&self) -> Result<Option<Accepted>, OpenError> {
+    async fn offer_shared_stream(&self) -> Result<Option<Accepted>, OpenError> {
         let mut protocols: Vec<_> = self.class.shared_protocols().collect();
         if protocols.is_empty() {
             return Ok(None);
@@ -205,16 +205,16 @@ impl PeerSender {
                 return self.metrics.count_lost(&self.name, self.class, "expired", 1);
             }
             if has_ended() {
-                return self.send_again([message]);
+                return self.requeue_messages([message]);
             }
             let begun = Instant::now();
             let deadline = message.expires.min(begun + self.limits.send_deadline);
-            let Err(error) = self.send(&frame, dialect, &mut ticket, deadline).await else {
+            let Err(error) = self.send_frame(&frame, dialect, &mut ticket, deadline).await else {
                 return self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed());
             };
             tracing::debug!(peer = self.name, topic = self.class.name(), attempt, %error, "send failed");
             if has_ended() {
-                return self.send_again([message]);
+                return self.requeue_messages([message]);
             }
             let Some(pause) = self.retry_pause(&error, dialect, attempt, message.expires) else {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
@@ -258,7 +258,7 @@ impl PeerSender {
         connected.get(&self.peer).copied()
     }
 
-    async fn send(
+    async fn send_frame(
         &self,
         frame: &Frame,
         dialect: Dialect,

@@ -52,8 +52,11 @@ struct Open {
 impl SharedStream {
     /// Whether to offer the peer a stream now. Another program may answer in a new session, so nothing is known of it then.
     pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
-        if self.session.replace(session) != Some(session) {
-            (self.dialect, self.open, self.offer_at) = (None, None, Some(Instant::now()));
+        if self.session != Some(session) {
+            self.session = Some(session);
+            self.dialect = None;
+            self.open = None;
+            self.offer_at = Some(Instant::now());
         }
         self.offer_at.is_some_and(|at| at <= Instant::now())
     }
@@ -103,7 +106,10 @@ impl SharedStream {
         frame: &Frame,
         deadline: Duration,
     ) -> Outcome {
-        let Some(open) = self.open.as_mut().filter(|_| frame.len() <= LARGEST) else {
+        if frame.len() > LARGEST {
+            return Outcome::NeedsItsOwn(message);
+        }
+        let Some(open) = &mut self.open else {
             return Outcome::NeedsItsOwn(message);
         };
         let begun = Instant::now();

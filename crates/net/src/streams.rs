@@ -135,7 +135,8 @@ pub(crate) async fn serve<F: Future<Output = ()> + Send + 'static>(
 ) {
     let tasks = TaskTracker::new();
     while let Some(Some(inbound)) = shutdown.run_until_cancelled(streams.recv()).await {
-        let (serving, shutdown) = (serve(inbound), shutdown.clone());
+        let serving = serve(inbound);
+        let shutdown = shutdown.clone();
         tasks.spawn(contained(async move { shutdown.run_until_cancelled(serving).await }));
     }
     tasks.close();

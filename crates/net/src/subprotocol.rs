@@ -33,9 +33,10 @@ pub struct Subprotocol {
 impl Subprotocol {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/' | b'-');
-        match (1..=MAX_NAME).contains(&self.name.len()) && self.name.bytes().all(is_allowed) {
-            true => Ok(()),
-            false => Err(Error::Subprotocol("its name must have 1 to 80 characters of a-z, 0-9, / and -")),
+        if (1..=MAX_NAME).contains(&self.name.len()) && self.name.bytes().all(is_allowed) {
+            Ok(())
+        } else {
+            Err(Error::Subprotocol("its name must have 1 to 80 characters of a-z, 0-9, / and -"))
         }
     }
 }

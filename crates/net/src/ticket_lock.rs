@@ -31,7 +31,7 @@ impl TicketLock {
 
     /// The next ticket, if a message of this size is large.
     pub(crate) fn ticket(&self, bytes: usize) -> Option<LockTicket> {
-        (bytes >= LARGE).then(|| self.next())
+        if bytes >= LARGE { Some(self.next()) } else { None }
     }
 
     fn next(&self) -> LockTicket {

@@ -158,7 +158,8 @@ fn plain(address: &Multiaddr) -> Multiaddr {
 }
 
 fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
-    let (mut chain, mut next) = (vec![error], error.source());
+    let mut chain = vec![error];
+    let mut next = error.source();
     while let Some(source) = next {
         chain.push(source);
         next = source.source();

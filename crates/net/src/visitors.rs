@@ -62,7 +62,11 @@ impl Visitors {
         let mut all = self.0.lock();
         let connections = &mut all.get_mut(id)?.connections;
         connections.push((connection, now + LONGEST_VISIT));
-        (connections.len() > CONNECTIONS).then(|| connections.remove(0).0)
+        if connections.len() <= CONNECTIONS {
+            return None;
+        }
+        let (oldest, _) = connections.remove(0);
+        Some(oldest)
     }
 
     /// When the next visit is over.

@@ -71,7 +71,8 @@ impl Host {
     /// When the peers, the key or the limits contradict each other, or an address cannot be listened on. A peer that
     /// cannot be reached is not an error; it is dialled until it connects.
     pub async fn start(mut config: Config) -> Result<(Host, mpsc::Receiver<Event>), Error> {
-        let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let shutdown = CancellationToken::new();
+        let tasks = TaskTracker::new();
         // A ceremony takes a minute, so its metrics are not exported.
         let metrics = Metrics::register(&mut Registry::default());
         config.host.limits.redial_cap = config.host.limits.redial_cap.min(REDIAL_CAP);
@@ -80,8 +81,10 @@ impl Host {
         let mesh = mesh::start(&config.host, software, protocols, &metrics, (&tasks, &shutdown)).await?;
         let Mesh { roster, control, inbound, connected, listening, other_programs, .. } = mesh;
 
-        let (peers, status) = (PeerTable::new(&roster), watch::Sender::new(LocalStatus::default()));
-        let (inbox, endorsement_requests) = (Arc::default(), Arc::default());
+        let peers = PeerTable::new(&roster);
+        let status = watch::Sender::new(LocalStatus::default());
+        let inbox = Arc::default();
+        let endorsement_requests = Arc::default();
         let registrations = Arc::new(RegistrationExchange {
             roster: Arc::clone(&roster),
             control: control.clone(),
@@ -106,7 +109,8 @@ impl Host {
         context.receive(inbound);
         let node = context.forward_events();
         context.tasks.close();
-        let (codec, sender) = (context.config.codec(), context.sender());
+        let codec = context.config.codec();
+        let sender = context.sender();
         let TaskContext {
             roster, peers, status, endorsement_requests, registrations, tasks, shutdown, ..
         } = context;
@@ -151,7 +155,9 @@ impl Host {
                 self.0.endorsement_requests.answer(*request_id, *signature)
             }
             output => {
-                self.0.codec.outgoing(output).into_iter().for_each(|outgoing| self.0.sender.send(outgoing))
+                if let Some(outgoing) = self.0.codec.outgoing(output) {
+                    self.0.sender.send(outgoing);
+                }
             }
         }
     }
@@ -240,7 +246,8 @@ impl TaskContext {
 
     /// Marks peers whose address leads to their running node instead of a ceremony.
     fn report_other_programs(&self, mut other_programs: mpsc::Receiver<PeerIndex>) {
-        let (peers, shutdown) = (self.peers.clone(), self.shutdown.clone());
+        let peers = self.peers.clone();
+        let shutdown = self.shutdown.clone();
         self.tasks.spawn(async move {
             while let Some(Some(peer)) = shutdown.run_until_cancelled(other_programs.recv()).await {
                 peers.change(peer, |peer| peer.refuse(sync::NO_CEREMONY));

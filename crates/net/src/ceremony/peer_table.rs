@@ -107,7 +107,8 @@ const LARGE: usize = 64 << 10;
 
 /// Sends changes and messages to the node until the receiver is dropped.
 pub(crate) async fn forward_events(peers: PeerTable, inbox: Arc<Inbox>, node: mpsc::Sender<Event>) {
-    let (mut peer_states, mut known) = (peers.watch(), PeerStates::new());
+    let mut peer_states = peers.watch();
+    let mut known = PeerStates::new();
     loop {
         let (events, _reserved) = tokio::select! {
             Ok(()) = peer_states.changed() => {
@@ -136,26 +137,41 @@ async fn send(node: &mpsc::Sender<Event>, event: Event) -> Result<(), SendError<
 
 fn differences(known: &PeerStates, current: &PeerStates) -> Vec<Event> {
     let unknown = PeerState::default();
-    let changes =
-        |(peer, now): (&PeerIndex, &PeerState)| changes(*peer, known.get(peer).unwrap_or(&unknown), now);
+    let changes = |(peer, now): (&PeerIndex, &PeerState)| {
+        events_of_change(*peer, known.get(peer).unwrap_or(&unknown), now)
+    };
     current.iter().flat_map(changes).collect()
 }
 
-fn changes(peer: PeerIndex, before: &PeerState, now: &PeerState) -> Vec<Event> {
-    let named = now.name.clone().filter(|_| now.name != before.name);
-    let reached = (now.step != before.step).then_some(now.step);
-    let has_moved = now.session() != before.session();
-    let refused = now.refusal.clone().filter(|_| now.refusal != before.refusal);
-    let gave_up = now.abort_reason.clone().filter(|_| now.abort_reason != before.abort_reason);
-    let events = [
-        named.map(|(nickname, version)| Event::Named { peer, nickname, version }),
-        reached.map(|step| Event::Reached { peer, step }),
-        before.session().filter(|_| has_moved).map(|_| Event::Left(peer)),
-        now.session().filter(|_| has_moved).map(|_| Event::Joined(peer)),
-        refused.map(|why| Event::Refused { peer, why }),
-        gave_up.map(|why| Event::GaveUp { peer, why }),
-    ];
-    events.into_iter().flatten().collect()
+fn events_of_change(peer: PeerIndex, before: &PeerState, now: &PeerState) -> Vec<Event> {
+    let mut events = Vec::new();
+    if now.name != before.name
+        && let Some((nickname, version)) = now.name.clone()
+    {
+        events.push(Event::Named { peer, nickname, version });
+    }
+    if now.step != before.step {
+        events.push(Event::Reached { peer, step: now.step });
+    }
+    if now.session() != before.session() {
+        if before.session().is_some() {
+            events.push(Event::Left(peer));
+        }
+        if now.session().is_some() {
+            events.push(Event::Joined(peer));
+        }
+    }
+    if now.refusal != before.refusal
+        && let Some(why) = now.refusal.clone()
+    {
+        events.push(Event::Refused { peer, why });
+    }
+    if now.abort_reason != before.abort_reason
+        && let Some(why) = now.abort_reason.clone()
+    {
+        events.push(Event::GaveUp { peer, why });
+    }
+    events
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ impl CeremonySender {
         // Messages per validator are not replaced. Their number is limited, because the ceremony waits for its peers'
         // answers.
         if outgoing.subject != Subject::PerValidator {
-            self.replace(&outgoing, cancel.clone());
+            self.cancel_previous(&outgoing, cancel.clone());
         }
         let sender = self.clone();
         let delivery = async move { cancel.run_until_cancelled(sender.deliver(&outgoing)).await };
@@ -74,7 +74,7 @@ impl CeremonySender {
     }
 
     /// Cancels the last message of the same subject.
-    fn replace(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
+    fn cancel_previous(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
         let subject = (outgoing.to, outgoing.channel, outgoing.subject);
         let mut in_flight = self.0.in_flight.lock();
         if let Some(before) = in_flight.insert(subject, cancel) {
@@ -97,7 +97,7 @@ impl CeremonySender {
     }
 
     async fn send_until_read(&self, outgoing: &OutgoingMessage) {
-        let _slot = self.slot(outgoing).await;
+        let _slot = self.acquire_slot(outgoing).await;
         while let Err(error) =
             timeout(TIMEOUT, self.try_send(outgoing)).await.unwrap_or(Err(SendError::Timeout))
         {
@@ -108,8 +108,11 @@ impl CeremonySender {
     }
 
     /// Waits for a slot, if the message needs one.
-    async fn slot(&self, outgoing: &OutgoingMessage) -> Option<SemaphorePermit<'_>> {
-        let slots = self.0.slots.get(&outgoing.to).filter(|_| outgoing.subject == Subject::PerValidator)?;
+    async fn acquire_slot(&self, outgoing: &OutgoingMessage) -> Option<SemaphorePermit<'_>> {
+        if outgoing.subject != Subject::PerValidator {
+            return None;
+        }
+        let slots = self.0.slots.get(&outgoing.to)?;
         slots.acquire().await.ok()
     }
 

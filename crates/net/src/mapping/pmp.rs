@@ -41,7 +41,8 @@ impl Pmp {
         inner: u16,
         preferred: u16,
     ) -> Result<Lease, Failure> {
-        let (router, port) = (gateway.ip.into(), NonZeroU16::new(inner).ok_or(Failure::Silent)?);
+        let router = gateway.ip.into();
+        let port = NonZeroU16::new(inner).ok_or(Failure::Silent)?;
         let options = PortMappingOptions {
             external_port: NonZeroU16::new(preferred),
             lifetime_seconds: Some(LEASE_S),
@@ -114,7 +115,8 @@ impl Pmp {
     pub(super) async fn remove(self, gateway: Gateway, lease: Lease) {
         // A request for port 0 would remove all mappings of this machine.
         let Some(internal_port) = NonZeroU16::new(lease.inner) else { return };
-        let (router, protocol) = (gateway.ip.into(), protocol(lease.transport));
+        let router = gateway.ip.into();
+        let protocol = protocol(lease.transport);
         match self {
             Pmp::NatPmp => drop(natpmp::try_drop_mapping(router, protocol, Some(internal_port), TRIES).await),
             Pmp::Pcp => {

@@ -291,7 +291,8 @@ async fn fetch(request: RequestBuilder) -> Result<String, Failure> {
 fn groups<'a>(xml: &'a str, name: &'a str) -> impl Iterator<Item = Fields> + 'a {
     let mut reader = quick_xml::Reader::from_str(xml);
     std::iter::from_fn(move || {
-        let (mut group, mut text) = (None::<Fields>, String::new());
+        let mut group = None::<Fields>;
+        let mut text = String::new();
         loop {
             match reader.read_event().ok()? {
                 Event::Start(start) if start.local_name().into_inner() == name => group = Some(Fields::new()),
@@ -307,7 +308,9 @@ fn groups<'a>(xml: &'a str, name: &'a str) -> impl Iterator<Item = Fields> + 'a 
                 }
                 Event::End(end) => {
                     let text = std::mem::take(&mut text);
-                    if let Some(group) = group.as_mut().filter(|_| !text.trim().is_empty()) {
+                    if let Some(group) = &mut group
+                        && !text.trim().is_empty()
+                    {
                         group.insert(end.local_name().into_inner().to_owned(), text.trim().to_owned());
                     }
                 }

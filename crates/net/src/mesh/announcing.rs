@@ -41,7 +41,7 @@ impl Driver {
 
     /// Brings the announced addresses up to date. libp2p would announce those behind relays too, which peers do not need and a relay
     /// could make too many.
-    pub(super) fn announce(&mut self) {
+    pub(super) fn announce_addresses(&mut self) {
         let listening: Vec<Multiaddr> =
             self.swarm.listeners().filter(|address| !is_circuit(address)).cloned().collect();
         let sockets: Vec<(Transport, SocketAddr)> = listening.iter().filter_map(socket_of).collect();

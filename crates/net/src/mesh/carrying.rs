@@ -28,7 +28,7 @@ impl Driver {
             Request::Follow(mapping) => self.mapping = mapping,
             Request::Recall(peer, addresses) => {
                 self.addresses.recall(peer, &addresses);
-                self.hurry(peer);
+                self.dial_soon(peer);
             }
             Request::Survey(reply) => drop(reply.send(self.survey())),
             Request::Addresses(peer, reply) => {
@@ -66,7 +66,7 @@ impl Driver {
             self.members.add_guest(peer, id);
             self.swarm.behaviour_mut().gate.allow(id);
         }
-        self.schedule();
+        self.schedule_dials();
         for (id, (_, addresses)) in &subprotocol.peers {
             let Some(peer) = self.members.index(id) else { continue };
             // Where the cluster's peers are dialled is not a subprotocol's business.
@@ -74,7 +74,7 @@ impl Driver {
                 self.addresses.add(peer, addresses);
                 self.departures.remove(&peer);
             }
-            self.hurry(peer);
+            self.dial_soon(peer);
         }
         let subprotocols = self.swarm.behaviour().streams.subprotocols();
         let inbound = subprotocols.open(
@@ -114,7 +114,7 @@ impl Driver {
     fn remove_guest(&mut self, peer: PeerIndex, id: PeerId) {
         self.swarm.behaviour_mut().gate.forbid(&id);
         for connection in self.links_of(peer).map(|link| link.id).collect::<Vec<_>>() {
-            self.close(&id, connection);
+            self.close_connection(&id, connection);
         }
         // This also ends its dials. An error means that it was not connected.
         let _ = self.swarm.disconnect_peer_id(id);

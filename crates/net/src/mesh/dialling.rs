@@ -31,21 +31,22 @@ impl Driver {
     }
 
     /// Brings the schedules of all dials in line with the connections.
-    pub(super) fn schedule(&mut self) {
+    pub(super) fn schedule_dials(&mut self) {
         let now = Instant::now();
         let lacks_peer = self.members.peers.others().any(|peer| !self.is_direct(peer));
         for peer in self.members.all() {
-            match self.has_route(peer, Transport::Tcp) {
-                true => self.tcp.connected(peer, now),
-                false => self.tcp.disconnected(peer, now),
+            if self.has_route(peer, Transport::Tcp) {
+                self.tcp.connected(peer, now);
+            } else {
+                self.tcp.disconnected(peer, now);
             }
             // Also a peer that is connected over TCP is dialled, since it can tell which UDP port the router has given this node.
-            match self.has_route(peer, Transport::Quic) {
-                true => self.quic.connected(peer, now),
-                false if lacks_peer || !self.is_direct(peer) => {
-                    self.quic.disconnected(peer, now + HEAD_START)
-                }
-                false => self.quic.forget(peer),
+            if self.has_route(peer, Transport::Quic) {
+                self.quic.connected(peer, now);
+            } else if lacks_peer || !self.is_direct(peer) {
+                self.quic.disconnected(peer, now + HEAD_START);
+            } else {
+                self.quic.forget(peer);
             }
             self.schedule_circuits(peer, now);
         }
@@ -53,7 +54,7 @@ impl Driver {
     }
 
     /// Dials the peer directly as soon as the pauses allow.
-    pub(super) fn hurry(&mut self, peer: PeerIndex) {
+    pub(super) fn dial_soon(&mut self, peer: PeerIndex) {
         let now = Instant::now();
         self.tcp.hurry(peer, now);
         self.quic.hurry(peer, now + HEAD_START);
@@ -99,17 +100,19 @@ impl Driver {
                 && (!is_impatient || dial.since.elapsed() < EAGER_PATIENCE)
         };
         let running: Vec<&Dial> = self.dials.values().filter(is_running).collect();
-        let has_news =
+        let has_new_address =
             addresses.iter().any(|address| running.iter().all(|dial| !dial.addresses.contains(address)));
-        let Some(id) = self.members.id(peer).filter(|_| has_news && running.len() < PARALLEL_DIALS) else {
+        if !has_new_address || running.len() >= PARALLEL_DIALS {
             return Ok(());
-        };
+        }
+        let Some(id) = self.members.id(peer) else { return Ok(()) };
         // The peer may still have an old connection that takes long to close, so connections do not count.
-        let options = DialOpts::peer_id(id).condition(PeerCondition::Always).addresses(addresses.clone());
+        let mut options = DialOpts::peer_id(id).condition(PeerCondition::Always).addresses(addresses.clone());
         // Two TCP dials between the listening ports would become one connection, on which both sides begin the handshake.
-        let options =
-            if route == DialRoute::Direct(Transport::Quic) { options } else { options.allocate_new_port() }
-                .build();
+        if route != DialRoute::Direct(Transport::Quic) {
+            options = options.allocate_new_port();
+        }
+        let options = options.build();
         let connection = options.connection_id();
         self.swarm.dial(options)?;
         self.dials.insert(connection, Dial { peer, route, addresses, since: Instant::now() });

@@ -193,9 +193,11 @@ impl Driver {
         for (source, relay) in std::mem::take(&mut driver.relay_answers.known) {
             driver.on_relay_known(source, relay);
         }
-        driver.announce();
+        driver.announce_addresses();
         driver.push_addresses();
-        opened.early.into_iter().for_each(|event| driver.on_event(event));
+        for event in opened.early {
+            driver.on_event(event);
+        }
         driver
     }
 
@@ -204,7 +206,7 @@ impl Driver {
             self.mark_disconnected(peer);
             self.count_addresses(peer);
         }
-        self.schedule();
+        self.schedule_dials();
     }
 
     pub(super) fn is_visiting(&self) -> bool {
@@ -232,7 +234,7 @@ impl Driver {
     }
 
     fn mark_disconnected(&mut self, peer: PeerIndex) {
-        // Others always show their operator which peers are connected, so no warning is needed.
+        // Ceremonies and other hosts always show their operator which peers are connected, so no warning is needed.
         if self.serves_duties_with(peer) {
             self.unreachable.disconnected(peer, Instant::now());
         }
@@ -240,7 +242,8 @@ impl Driver {
 
     fn warn_unreachable(&mut self) {
         for (peer, absent, cause) in self.unreachable.take_due(Instant::now()) {
-            let (name, absent_s) = (self.members.peers.operator(peer), absent.as_secs());
+            let name = self.members.peers.operator(peer);
+            let absent_s = absent.as_secs();
             tracing::warn!(topic = "p2p", peer = name, index = %peer, absent_s, cause, "a peer cannot be reached");
         }
     }
@@ -257,13 +260,14 @@ impl Driver {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let due = self.next_dial();
-            let (word, departure) = (self.unreachable.next(), self.departures.values().min().copied());
+            let warning = self.unreachable.next();
+            let departure = self.departures.values().min().copied();
             let visit = self.visitors().next_end();
             tokio::select! {
                 () = shutdown.cancelled() => break,
                 event = self.swarm.select_next_some() => self.on_event(event),
                 Some(peer) = self.dial_requests.recv() => {
-                    self.hurry(peer);
+                    self.dial_soon(peer);
                     self.hurry_circuit(peer, Instant::now());
                 }
                 Some(request) = self.subprotocol_requests.recv() => self.on_request(request),
@@ -273,7 +277,7 @@ impl Driver {
                 () = until(due) => self.dial_due(),
                 () = until(departure) => self.remove_guests(),
                 () = until(visit) => self.end_visits(None),
-                () = until(word) => self.warn_unreachable(),
+                () = until(warning) => self.warn_unreachable(),
             }
         }
         self.close_all().await;
@@ -284,22 +288,21 @@ impl Driver {
 
     fn on_tick(&mut self) {
         for peer in self.members.all() {
-            self.choose(peer);
+            self.choose_connection(peer);
         }
         self.review_meetings();
-        self.schedule();
-        self.announce();
+        self.schedule_dials();
+        self.announce_addresses();
         self.push_addresses();
         self.metrics.reachability.set(self.is_reached_from_outside().into());
         for address in std::mem::take(&mut self.busy) {
             if try_port(&address).is_ok() && self.swarm.listen_on(address.clone()).is_ok() {
                 continue;
             }
-            match self.started.elapsed() < BUSY_FOR {
-                true => self.busy.push(address),
-                false => {
-                    tracing::warn!(topic = "p2p", %address, "another program uses this port, so peers have one way fewer to this node")
-                }
+            if self.started.elapsed() < BUSY_FOR {
+                self.busy.push(address);
+            } else {
+                tracing::warn!(topic = "p2p", %address, "another program uses this port, so peers have one way fewer to this node");
             }
         }
     }
@@ -323,7 +326,7 @@ impl Driver {
                     tracing::debug!(from = %send_back_addr, %stranger, "connection refused");
                     self.metrics.strangers.inc();
                     if let Some(refused) = &self.refused {
-                        // Whoever means it connects again.
+                        // A full channel loses this report, but the refused peer causes another when it dials again.
                         let _ = refused.try_send(stranger.0);
                     }
                 } else {
@@ -343,7 +346,7 @@ impl Driver {
             SwarmEvent::NewListenAddr { address, .. } | SwarmEvent::ExpiredListenAddr { address, .. }
                 if !is_circuit(&address) =>
             {
-                self.announce()
+                self.announce_addresses()
             }
             SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listener"),
             SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
@@ -385,18 +388,19 @@ impl Driver {
             now,
         );
         link.is_own_port = !matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::New, .. });
-        let (label, metrics) = (self.label(peer), self.metrics_of(peer));
-        metrics.connections.get_or_create(&kind(&label, &link)).inc();
+        let label = self.label(peer);
+        let metrics = self.metrics_of(peer);
+        metrics.connections.get_or_create(&connection_labels(&label, &link)).inc();
         metrics.connections_made.get_or_create(&label).inc();
         // A peer that is also connected through a relay may have got here by hole punching, and so may any peer over QUIC.
         let is_inbound_tcp = link.route == Route::Direct(Transport::Tcp) && !link.is_dialled;
         link.shows_open_port =
             is_inbound_tcp && is_public(&link.remote) && !self.links_of(peer).any(Link::is_relayed);
         self.connections.entry(peer).or_default().all.push(link);
-        self.choose(peer);
-        self.schedule();
+        self.choose_connection(peer);
+        self.schedule_dials();
         for superfluous in self.connections[&peer].superfluous(now, &self.limits) {
-            self.close(&id, superfluous);
+            self.close_connection(&id, superfluous);
         }
     }
 
@@ -405,10 +409,9 @@ impl Driver {
     }
 
     /// Chooses the connection for the peer's messages, and begins a session if earlier messages may be lost.
-    pub(super) fn choose(&mut self, peer: PeerIndex) {
-        let (Some(id), Some(links)) = (self.members.id(peer), self.connections.get_mut(&peer)) else {
-            return;
-        };
+    pub(super) fn choose_connection(&mut self, peer: PeerIndex) {
+        let Some(id) = self.members.id(peer) else { return };
+        let Some(links) = self.connections.get_mut(&peer) else { return };
         let now = Instant::now();
         let new_session = links.choose(now, &self.limits);
         let Some((connection, address)) = links.chosen().map(|link| (link.id, link.remote.clone())) else {
@@ -448,19 +451,20 @@ impl Driver {
             return;
         };
         let label = self.label(peer);
-        self.metrics_of(peer).connections.get_or_create(&kind(&label, &link)).dec();
+        self.metrics_of(peer).connections.get_or_create(&connection_labels(&label, &link)).dec();
         if self.links_of(peer).next().is_none() {
             self.connections.remove(&peer);
             self.swarm.behaviour_mut().streams.choose(id, None);
             self.mark_disconnected(peer);
             self.metrics_of(peer).ping_success.get_or_create(&label).set(0);
-            if self.sessions.remove(&peer).is_some() && !self.members.is_guest(peer) && !self.is_visiting() {
+            let had_session = self.sessions.remove(&peer).is_some();
+            if had_session && !self.members.is_guest(peer) && !self.is_visiting() {
                 tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, "peer disconnected");
             }
             self.show_sessions();
         }
-        self.choose(peer);
-        self.schedule();
+        self.choose_connection(peer);
+        self.schedule_dials();
     }
 
     fn on_ping(&mut self, event: &ping::Event) {
@@ -472,14 +476,21 @@ impl Driver {
         }
         let Some(link) = self.link_mut(peer, event.connection) else { return };
         match &event.result {
-            Ok(_) => (link.heard, link.failed_pings) = (Some(Instant::now()), 0),
-            Err(ping::Failure::Unsupported) => return link.heard = None,
+            Ok(_) => {
+                link.heard = Some(Instant::now());
+                link.failed_pings = 0;
+            }
+            Err(ping::Failure::Unsupported) => {
+                link.heard = None;
+                return;
+            }
             Err(_) => link.failed_pings += 1,
         }
         let failed_pings = link.failed_pings;
         // The metrics describe the way that messages take, and not a spare one.
         let is_chosen = self.connections[&peer].chosen().is_some_and(|chosen| chosen.id == event.connection);
-        let (label, metrics) = (self.label(peer), self.metrics_of(peer));
+        let label = self.label(peer);
+        let metrics = self.metrics_of(peer);
         match &event.result {
             Ok(round_trip) if is_chosen => {
                 metrics.pinged(&label, *round_trip);
@@ -494,14 +505,14 @@ impl Driver {
                     metrics.ping_success.get_or_create(&label).set(0);
                 }
                 if failed_pings >= self.limits.ping_failures {
-                    self.close(&event.peer, event.connection);
+                    self.close_connection(&event.peer, event.connection);
                 }
             }
         }
     }
 
     /// Closes the connection and treats it as closed at once, because a dead connection can take long to close.
-    pub(super) fn close(&mut self, id: &PeerId, connection: ConnectionId) {
+    pub(super) fn close_connection(&mut self, id: &PeerId, connection: ConnectionId) {
         self.swarm.close_connection(connection);
         self.on_closed(*id, connection);
     }
@@ -539,7 +550,7 @@ fn route(endpoint: &ConnectedPoint) -> (Route, Transport) {
     (relay_of(address).map_or(Route::Direct(transport), Route::Through), transport)
 }
 
-fn kind(peer: &metrics::Peer, link: &Link) -> metrics::Connection {
+fn connection_labels(peer: &metrics::Peer, link: &Link) -> metrics::Connection {
     let r#type = if link.is_relayed() { "relay" } else { "direct" };
     metrics::Connection {
         peer: peer.peer.clone(),

@@ -18,7 +18,7 @@ impl Driver {
     pub(super) fn on_identified(&mut self, id: PeerId, connection: ConnectionId, info: &identify::Info) {
         let Some(peer) = self.members.index(&id) else {
             self.relays.identified(id, &info.observed_addr);
-            return self.announce();
+            return self.announce_addresses();
         };
         let is_guest = self.members.is_guest(peer);
         if !is_guest && self.purpose.differs_from(&info.protocol_version) {
@@ -28,23 +28,25 @@ impl Driver {
         self.addresses.learn(peer, &info.listen_addrs);
         self.count_addresses(peer);
         // Its addresses may lead to a direct connection.
-        self.hurry(peer);
+        self.dial_soon(peer);
         let Some(links) = self.connections.get_mut(&peer) else { return };
         let Some(link) = links.get_mut(connection) else { return };
-        // Only the first word on a connection counts, so a peer cannot keep this node announcing.
-        if !std::mem::replace(&mut link.is_identified, true) && !link.is_relayed() {
+        // Only a connection's first identify message counts, so a peer cannot keep changing the addresses that this node announces.
+        let was_identified = std::mem::replace(&mut link.is_identified, true);
+        if !was_identified && !link.is_relayed() {
             link.sighting = Sighting::new(&info.observed_addr, link.is_own_port);
             self.addresses.see(peer, &link.remote, link.is_dialled);
         }
         // The cluster's messages do not depend on a guest.
         let relays = !link.is_relayed() && !is_guest && info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
-        let is_new_relay = !std::mem::replace(&mut link.relays, relays) && relays;
+        let is_new_relay = relays && !link.relays;
+        link.relays = relays;
         if self.told.other_shares.send_if_modified(|other| other.instead.remove(&peer).is_some()) {
             links.end_session();
-            self.choose(peer);
+            self.choose_connection(peer);
         }
         if is_new_relay {
-            self.announce();
+            self.announce_addresses();
             self.reserve_at_peers();
             self.hurry_circuits();
         }
@@ -65,7 +67,7 @@ impl Driver {
         }
         self.avoid_other_program(peer, connection);
         let (Purpose::Cluster(_), Some(shares)) = (self.purpose, announced_shares(protocol_version)) else {
-            return self.close(&id, connection);
+            return self.close_connection(&id, connection);
         };
         self.note_other_shares(peer, shares);
         let is_open = self.links_of(peer).any(|link| link.id == connection);

@@ -159,13 +159,21 @@ impl Links {
         let is_stuck = !best.is_late(now, limits)
             && self.all.iter().any(|link| link.is_used && link.is_late(now, limits));
         let is_news = self.session.is_none_or(|session| best.since >= session + limits.same_session);
-        let (id, route) = (best.id, best.route);
-        let new_session =
-            if is_news { Some(NewSession::Connected) } else { is_stuck.then_some(NewSession::Stuck) };
+        let id = best.id;
+        let route = best.route;
+        let new_session = if is_news {
+            Some(NewSession::Connected)
+        } else if is_stuck {
+            Some(NewSession::Stuck)
+        } else {
+            None
+        };
         for link in &mut self.all {
             link.is_used = link.id == id || link.is_used && new_session.is_none();
         }
-        self.session = new_session.map(|_| now).or(self.session);
+        if new_session.is_some() {
+            self.session = Some(now);
+        }
         self.chosen = Some((id, route));
         new_session
     }

@@ -28,16 +28,18 @@ impl Driver {
     /// peers, so that the failure of one costs no more than the time to notice it.
     pub(super) fn schedule_circuits(&mut self, peer: PeerIndex, now: Instant) {
         let delay = if self.dials_circuits_first(peer) { HEAD_START } else { LARGER_WAITS };
-        match self.connections.contains_key(&peer) {
-            true => self.circuits.connected(peer, now),
-            false => self.circuits.disconnected(peer, now + delay),
+        if self.connections.contains_key(&peer) {
+            self.circuits.connected(peer, now);
+        } else {
+            self.circuits.disconnected(peer, now + delay);
         }
         let timely = self.links_of(peer).filter(|link| !link.is_late(now, &self.limits));
         let ways = timely.filter_map(Link::relay).collect::<BTreeSet<_>>().len();
         let is_relayed = self.connections.contains_key(&peer) && !self.is_direct(peer);
-        match is_relayed && ways < 2 && self.serves_duties_with(peer) {
-            true => self.spares.disconnected(peer, now + delay),
-            false => self.spares.connected(peer, now),
+        if is_relayed && ways < 2 && self.serves_duties_with(peer) {
+            self.spares.disconnected(peer, now + delay);
+        } else {
+            self.spares.connected(peer, now);
         }
         if ways == 0 {
             self.spares.hurry(peer, now);
@@ -154,7 +156,8 @@ impl Driver {
             self.relays.avoid(address, now + AVOID_FOR);
         }
         if self.relays.must_warn(id, now) && !self.is_visiting() {
-            let (relay, cause) = (relay_name(&id), one_line(&error.to_string()));
+            let relay = relay_name(&id);
+            let cause = one_line(&error.to_string());
             tracing::warn!(topic = "p2p", relay, cause, "a relay cannot be reached");
         }
     }
@@ -237,7 +240,7 @@ impl Driver {
         if links.iter().any(|link| !link.is_relayed() && is_timely(link) && is_settled(link.since)) {
             let circuits = links.iter().filter(|link| link.is_relayed() && is_settled(link.since));
             for connection in circuits.map(|link| link.id).collect::<Vec<_>>() {
-                self.close(id, connection);
+                self.close_connection(id, connection);
             }
         }
     }

@@ -25,7 +25,11 @@ pub(super) struct Sighting {
 impl Sighting {
     pub(super) fn new(observed: &Multiaddr, is_own_port: bool) -> Option<Sighting> {
         let (transport, SocketAddr::V4(socket)) = socket_of(observed)? else { return None };
-        is_public_ip((*socket.ip()).into()).then_some(Sighting { transport, socket, is_own_port })
+        if is_public_ip((*socket.ip()).into()) {
+            Some(Sighting { transport, socket, is_own_port })
+        } else {
+            None
+        }
     }
 }
 
@@ -52,12 +56,12 @@ pub(super) fn addresses(
             );
         }
     }
-    by_voices(voices).into_iter().take(ADDRESSES).collect()
+    by_frequency(voices).into_iter().take(ADDRESSES).collect()
 }
 
 /// The IP address with the most voices.
 pub(super) fn public_ip(sightings: &[(PeerId, Sighting)]) -> Option<Ipv4Addr> {
-    by_voices(first_of_each(sightings).map(|(_, ip)| ip)).first().copied()
+    by_frequency(first_of_each(sightings).map(|(_, ip)| ip)).first().copied()
 }
 
 fn first_of_each(sightings: &[(PeerId, Sighting)]) -> impl Iterator<Item = (PeerId, Ipv4Addr)> {
@@ -68,9 +72,11 @@ fn first_of_each(sightings: &[(PeerId, Sighting)]) -> impl Iterator<Item = (Peer
         .map(|(by, sighting)| (*by, *sighting.socket.ip()))
 }
 
-fn by_voices<T: Ord>(voices: impl IntoIterator<Item = T>) -> Vec<T> {
+fn by_frequency<T: Ord>(voices: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut counts = BTreeMap::<T, usize>::new();
-    voices.into_iter().for_each(|voice| *counts.entry(voice).or_default() += 1);
+    for voice in voices {
+        *counts.entry(voice).or_default() += 1;
+    }
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts.into_iter().map(|(voice, _)| voice).collect()

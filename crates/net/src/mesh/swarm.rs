@@ -52,13 +52,13 @@ pub(crate) async fn start(
     streams: streams::Behaviour,
     metrics: &Metrics,
 ) -> Result<ListeningSwarm, Error> {
-    let mut swarm = build((host, software), others, streams, metrics)?;
+    let mut swarm = build_swarm((host, software), others, streams, metrics)?;
     let opened = listen(&mut swarm, &host.listen).await?;
     let listening = swarm.listeners().cloned().collect();
     Ok(ListeningSwarm { swarm, listening, opened })
 }
 
-fn build(
+fn build_swarm(
     (host, software): (&HostConfig, Software<'_>),
     others: &[PeerId],
     streams: streams::Behaviour,

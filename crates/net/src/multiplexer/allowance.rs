@@ -91,7 +91,9 @@ impl Account {
     }
 
     fn add(&mut self, key: u64, length: usize) {
-        if let Some(stream) = self.streams.get_mut(&key).filter(|_| length > 0) {
+        if length > 0
+            && let Some(stream) = self.streams.get_mut(&key)
+        {
             stream.lengths.push_back(length);
             stream.bytes += length + FRAME_OVERHEAD;
             self.held += length + FRAME_OVERHEAD;
@@ -102,7 +104,11 @@ impl Account {
         let was_exceeded = self.held > self.limit;
         self.held -= bytes;
         if was_exceeded {
-            self.connections.values_mut().filter_map(|link| link.reader.take()).for_each(Waker::wake);
+            for link in self.connections.values_mut() {
+                if let Some(reader) = link.reader.take() {
+                    reader.wake();
+                }
+            }
         }
     }
 
@@ -152,10 +158,12 @@ impl Allowance {
     /// quarters of the allowance.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
-        (account.windows + bytes <= account.limit / 4 * 3).then(|| {
-            (account.windows, account.held) = (account.windows + bytes, account.held + bytes);
-            Window { allowance: self.clone(), bytes }
-        })
+        if account.windows + bytes > account.limit / 4 * 3 {
+            return None;
+        }
+        account.windows += bytes;
+        account.held += bytes;
+        Some(Window { allowance: self.clone(), bytes })
     }
 
     pub(super) fn connect(&self) -> Share {
@@ -270,7 +278,9 @@ impl Share {
                 if link.is_blocked { Vec::new() } else { link.ended.drain(..ended).collect() }
             });
             let mut account = self.allowance.0.lock();
-            gone.into_iter().for_each(|key| account.forget(key));
+            for key in gone {
+                account.forget(key);
+            }
         }
         result
     }
@@ -280,6 +290,8 @@ impl Drop for Share {
     fn drop(&mut self) {
         let mut account = self.allowance.0.lock();
         let ended = account.connections.remove(&self.key).map(|link| link.ended).unwrap_or_default();
-        ended.into_iter().for_each(|key| account.forget(key));
+        for key in ended {
+            account.forget(key);
+        }
     }
 }

@@ -76,7 +76,7 @@ fn over(socket: &Socket, unread: &Allowance) -> Connection<Socket> {
 fn a_fast_sender_with_a_long_round_trip_gets_a_bounded_window() {
     let (socket, cx) = (Socket::default(), &mut Context::from_waker(Waker::noop()));
     let mut connection = over(&socket, &Allowance::of_its_own(usize::MAX));
-    connection.exchange(cx).expect("it is open");
+    connection.exchange_frames(cx).expect("it is open");
     let ping = socket.take(PING)[0];
     // A window doubles whenever half of it is read within two round trips.
     std::thread::sleep(Duration::from_millis(300));
@@ -88,9 +88,9 @@ fn a_fast_sender_with_a_long_round_trip_gets_a_bounded_window() {
     for _ in 0..4 * WINDOW_GROWTH / (FIRST_WINDOW / 2) {
         socket.deliver(DATA, 0, 1, yamux::DEFAULT_CREDIT / 2);
         credit -= FIRST_WINDOW / 2;
-        connection.exchange(cx).expect("it is open");
+        connection.exchange_frames(cx).expect("it is open");
         while Pin::new(&mut stream).poll_read(cx, &mut buffer).is_ready() {}
-        connection.exchange(cx).expect("it is open");
+        connection.exchange_frames(cx).expect("it is open");
         credit += socket.take(WINDOW_UPDATE).iter().sum::<u32>() as usize;
         most = most.max(credit);
     }
@@ -115,7 +115,7 @@ const PIECE: u32 = 100_000;
 /// Lets the connection work until nothing more changes, and takes the stream that the other side has opened.
 fn settle(connection: &mut Connection<Socket>) -> Option<Stream> {
     let cx = &mut Context::from_waker(Waker::noop());
-    (0..10).for_each(|_| connection.exchange(cx).expect("it stays open"));
+    (0..10).for_each(|_| connection.exchange_frames(cx).expect("it stays open"));
     connection.backlog.pop_front()
 }
 

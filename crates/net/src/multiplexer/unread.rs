@@ -39,7 +39,8 @@ impl Stream {
         closing: &CancellationToken,
         is_inbound: bool,
     ) -> Stream {
-        let (number, slot) = (stream.id().val(), Arc::new(Mutex::new(Some(stream))));
+        let number = stream.id().val();
+        let slot = Arc::new(Mutex::new(Some(stream)));
         let key = share.open(number, Arc::clone(&slot), is_inbound);
         Stream {
             slot,

@@ -108,7 +108,8 @@ impl PeerInfoClient {
 
     async fn query_periodically(&mut self) {
         let mut shown: Option<PeerInfo> = None;
-        let (mut pause, mut last_session) = (FIRST_PAUSE, None);
+        let mut pause = FIRST_PAUSE;
+        let mut last_session = None;
         loop {
             let peer = self.requester.peer;
             let session = self.connected.wait_for(|peers| peers.contains_key(&peer)).await;

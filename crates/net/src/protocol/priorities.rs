@@ -43,7 +43,8 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(crate) fn new(key: NodeKey, takes_builders: bool) -> Exchange {
         let peer_id = peer_id(&key.public_key()).to_base58();
-        let (received, heard) = (Mutex::default(), Notify::new());
+        let received = Mutex::default();
+        let heard = Notify::new();
         Exchange { key, peer_id, topics: Mutex::new(topics(takes_builders)), received, heard }
     }
 
@@ -157,9 +158,10 @@ impl Exchange {
         let answer = peer.ask(stream, || Frame::new(&encode_priorities(own))).await?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
         let received = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
-        match received.preferences.duty == own.preferences.duty {
-            true => Ok(received),
-            false => Err(refused(wire::Reject::Malformed("answer: it is for another slot"))),
+        if received.preferences.duty == own.preferences.duty {
+            Ok(received)
+        } else {
+            Err(refused(wire::Reject::Malformed("answer: it is for another slot")))
         }
     }
 }

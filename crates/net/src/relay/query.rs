@@ -54,8 +54,8 @@ impl Queries {
                         Some(client) => Client::clone(client),
                         None => client.insert(http_client(config)?).clone(),
                     };
-                    let (asking, shutdown) =
-                        (ask(client, url.clone(), position, sender.clone()), shutdown.clone());
+                    let asking = poll_relay(client, url.clone(), position, sender.clone());
+                    let shutdown = shutdown.clone();
                     tasks.spawn(async move { shutdown.run_until_cancelled(asking).await });
                 }
             }
@@ -69,11 +69,12 @@ fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
 }
 
 /// Asks until the host stops listening.
-async fn ask(client: Client, url: Url, position: usize, answers: mpsc::Sender<Answer>) {
+async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Sender<Answer>) {
     let relay = RelaySource::Url(url.clone());
-    let (mut pause, mut logged) = (FIRST_PAUSE, None::<Instant>);
+    let mut pause = FIRST_PAUSE;
+    let mut logged = None::<Instant>;
     loop {
-        let answer = timeout(TIMEOUT, query(&client, &url)).await;
+        let answer = timeout(TIMEOUT, query_relay(&client, &url)).await;
         match answer.unwrap_or_else(|_| Err("it did not answer in time".to_owned())) {
             Ok(info) => {
                 if logged.take().is_some() {
@@ -97,7 +98,7 @@ async fn ask(client: Client, url: Url, position: usize, answers: mpsc::Sender<An
     }
 }
 
-async fn query(client: &Client, url: &Url) -> Result<RelayInfo, String> {
+async fn query_relay(client: &Client, url: &Url) -> Result<RelayInfo, String> {
     let response =
         client.get(url.clone()).send().await.map_err(|error| https::proxy::connection_failure(&error))?;
     if !response.status().is_success() {

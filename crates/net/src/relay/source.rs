@@ -51,11 +51,14 @@ impl FromStr for RelaySource {
         if !text.starts_with('/') {
             let url = Url::parse(text).map_err(|_| RelaySourceError::Form)?;
             let is_web = matches!(url.scheme(), "http" | "https") && url.has_host();
-            return is_web.then_some(RelaySource::Url(url)).ok_or(RelaySourceError::Form);
+            return if is_web { Ok(RelaySource::Url(url)) } else { Err(RelaySourceError::Form) };
         }
         let address: Multiaddr = text.parse().map_err(|_| RelaySourceError::Form)?;
         let (_, place) = split(&address).ok_or(RelaySourceError::Form)?;
-        is_dialable(&place).then_some(RelaySource::Address(address)).ok_or(RelaySourceError::Transport)
+        if !is_dialable(&place) {
+            return Err(RelaySourceError::Transport);
+        }
+        Ok(RelaySource::Address(address))
     }
 }
 

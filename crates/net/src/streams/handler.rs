@@ -48,7 +48,8 @@ impl Handler {
         inbound_timeout: Duration,
         outbound_timeout: Duration,
     ) -> Handler {
-        let (requests, waker) = (VecDeque::new(), None);
+        let requests = VecDeque::new();
+        let waker = None;
         Handler {
             peer,
             protocols,

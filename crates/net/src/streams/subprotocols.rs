@@ -72,7 +72,8 @@ impl Subprotocols {
     /// Gives a stream to its subprotocol, or refuses it. It never waits for a slot, because streams of duties would then wait
     /// behind it.
     pub(super) async fn accept(self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
-        let (subprotocol, protocol) = (read_name(&mut stream).await?, read_name(&mut stream).await?);
+        let subprotocol = read_name(&mut stream).await?;
+        let protocol = read_name(&mut stream).await?;
         match self.admit(&peer, &subprotocol, &protocol) {
             Ok((inbound, protocol, slot)) => {
                 stream.write_all(&[ACCEPTED]).await?;

@@ -54,7 +54,8 @@ impl SyncClient {
     }
 
     async fn report_until_shutdown(&mut self) {
-        let (peer, mut connected) = (self.peer, self.connected.clone());
+        let peer = self.peer;
+        let mut connected = self.connected.clone();
         loop {
             let connection = connected.borrow_and_update().get(&peer).copied();
             self.peers.change(peer, |peer| peer.is_connected = connection.is_some());
@@ -74,9 +75,9 @@ impl SyncClient {
         if connection.is_none() {
             return std::future::pending().await;
         }
-        match self.report().await {
+        match self.send_reports().await {
             Ok(refusal) => {
-                self.note(&refusal);
+                self.note_peer_error(&refusal);
                 REFUSED_PAUSE
             }
             Err(SendError::Open(OpenError::Unsupported)) => {
@@ -91,7 +92,7 @@ impl SyncClient {
     }
 
     /// Sends reports until the peer answers with an error, and returns that error.
-    async fn report(&mut self) -> Result<String, SendError> {
+    async fn send_reports(&mut self) -> Result<String, SendError> {
         let (_, mut stream) = self.control.open(self.id, vec![PROTOCOL]).await?;
         let session = self.peers.new_session();
         loop {
@@ -140,7 +141,7 @@ impl SyncClient {
 
     /// Stores the peer's error. It means that the peer has aborted the ceremony or, before the first step, that it
     /// takes part in another one.
-    fn note(&self, why: &str) {
+    fn note_peer_error(&self, why: &str) {
         let has_begun = self.status.borrow().step > 0;
         self.peers.change(self.peer, |peer| {
             if has_begun || peer.step > 0 {

@@ -89,7 +89,7 @@ impl SyncServer {
             peer.name = Some((printable(&report.nickname, NICKNAME), printable(&report.version, NICKNAME)));
             peer.is_admitted = refusal.is_none();
             peer.has_left &= report.shutdown;
-            peer.reports = peer.is_admitted.then_some(session);
+            peer.reports = if peer.is_admitted { Some(session) } else { None };
             match refusal {
                 None => peer.step = u64::try_from(report.step).unwrap_or(0),
                 Some(why) => peer.refuse(why),
