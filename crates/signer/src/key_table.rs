@@ -128,12 +128,12 @@ impl KeyTable {
         share: ShareIndex,
     ) -> SignatureBytes {
         self.trust([(key, share, message.0, bytes)]);
-        self.keep([(bytes, Decoded { signature, message })]);
+        self.cache_decoded([(bytes, Decoded { signature, message })]);
         bytes
     }
 
     /// Keeps decoded signatures until they are combined.
-    fn keep(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
+    fn cache_decoded(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
         let mut decoded = self.decoded.lock();
         for (bytes, signature) in signatures {
             if decoded.len() >= MOST_DECODED {
@@ -154,7 +154,7 @@ impl KeyTable {
             items.iter().map(is_own).collect()
         };
         let others: Vec<&Verify> =
-            items.iter().zip(&are_own).filter_map(|(item, is_own)| (!is_own).then_some(item)).collect();
+            items.iter().zip(&are_own).filter(|(_, is_own)| !**is_own).map(|(item, _)| item).collect();
         let mut verdicts = self.verify_each(&others).into_iter();
         are_own.into_iter().map(|is_own| is_own || verdicts.next() == Some(true)).collect()
     }
@@ -169,7 +169,7 @@ impl KeyTable {
             if item.share.is_some() {
                 let root = item.signing_root;
                 let message = Arc::clone(messages.entry(root).or_insert_with(|| Arc::new((root, hashed))));
-                self.keep([(item.signature, Decoded { signature, message })]);
+                self.cache_decoded([(item.signature, Decoded { signature, message })]);
             }
             true
         };
@@ -218,7 +218,9 @@ impl KeyTable {
 
     fn parse_partials(&self, item: &Combine) -> Parsed<'_> {
         let keys = self.keys(&item.key);
-        let (mut partials, mut malformed, mut message) = (Vec::new(), Vec::new(), None);
+        let mut partials = Vec::new();
+        let mut malformed = Vec::new();
+        let mut message = None;
         for (share, bytes) in &item.partials {
             let known = self.decoded.lock().remove(bytes);
             let partial = known.as_ref().map(|known| PartialSignature::new(*share, known.signature));

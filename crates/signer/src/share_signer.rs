@@ -119,7 +119,9 @@ impl ShareSigner {
         exits: &Consent<(GroupKey, VoluntaryExit)>,
         spec: &Spec,
     ) -> Result<Vec<SignatureBytes>, Error> {
-        self.remote.iter().for_each(|signer| signer.learn(spec));
+        for signer in &self.remote {
+            signer.learn(spec);
+        }
         self.sign(SigningOrder::exits(exits, spec, until(exits))).await
     }
 
@@ -157,7 +159,8 @@ async fn find(
     lock: &Lock,
     wanted: &[GroupKey],
 ) -> Result<(Vec<ShareSigner>, String), Error> {
-    let (wanted, mut problems) = (wanted.iter().copied().collect::<BTreeSet<_>>(), Vec::new());
+    let wanted = wanted.iter().copied().collect::<BTreeSet<_>>();
+    let mut problems = Vec::new();
     let keyrings = sources.directory().map(|directory| directory.keyrings(lock, &wanted, &mut problems));
     let mut keyrings = keyrings.transpose()?.unwrap_or_default();
     let asked = sources.remote_signers.iter().map(|config| RemoteSigner::for_command(config, &[]));
@@ -179,10 +182,12 @@ async fn find(
         .flat_map(|validator| validator.shares.iter().zip((1..=u8::MAX).filter_map(ShareIndex::new)));
     let listed = numbered.filter(|(share, _)| is_listed(share)).map(|(_, index)| index);
     let indices: BTreeSet<ShareIndex> = listed.chain(keyrings.keys().copied()).collect();
-    let (mut complete, mut least_missing) = (Vec::new(), Vec::from_iter(wanted.iter().copied()));
+    let mut complete = Vec::new();
+    let mut least_missing = Vec::from_iter(wanted.iter().copied());
     for index in indices {
         let validators = custody::share_keys(lock, index);
-        let (mut signers, mut remote) = (Vec::<Arc<dyn Signer>>::new(), Vec::new());
+        let mut signers = Vec::<Arc<dyn Signer>>::new();
+        let mut remote = Vec::new();
         if let Some(keyring) = keyrings.remove(&index) {
             signers.push(Arc::new(Arc::new(keyring)));
         }

@@ -16,7 +16,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, Semaphore};
 
-use self::pursuit::{WatchedSigner, may_pass};
+use self::pursuit::{WatchedSigner, is_transient};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
@@ -80,10 +80,10 @@ impl Signers {
     }
 
     /// Signs messages whose key shares the same signers hold. The node's own keystores sign them together, and whatever remains is
-    /// pursued message by message.
+    /// requested message by message, with retries.
     async fn sign_part(&self, holders: Vec<usize>, part: SigningOrder) -> BoxStream<'_, NumberedSignature> {
         let Some(first) = holders.first().map(|position| &self.signers[*position].signer) else {
-            return stream::iter(unsigned(&part).into_iter().enumerate()).boxed();
+            return stream::iter(no_share_errors(&part).into_iter().enumerate()).boxed();
         };
         let mut open: Vec<usize> = (0..part.messages().len()).collect();
         let mut finished = Vec::new();
@@ -92,7 +92,9 @@ impl Signers {
             open.clear();
             for (place, result) in results.into_iter().enumerate() {
                 match &result {
-                    Err(why) if may_pass(why) || (holders.len() > 1 && !why.is_refusal()) => open.push(place),
+                    Err(why) if is_transient(why) || (holders.len() > 1 && !why.is_refusal()) => {
+                        open.push(place)
+                    }
                     _ => finished.push((place, result)),
                 }
             }
@@ -115,15 +117,15 @@ impl Signers {
         message: SigningOrder,
         at_once: Arc<Semaphore>,
     ) -> Result<SignatureBytes, SignerError> {
-        // Waiting for a place must not count as the signer's lateness.
+        // The time spent waiting for the semaphore must not make a signer's request overdue.
         let mut place = at_once.acquire().await.ok();
-        holders.sort_by_cached_key(|position| self.signers[*position].is_resting());
+        holders.sort_by_cached_key(|position| self.signers[*position].has_failed_recently());
         let mut waiting = VecDeque::from(holders);
         let delayed = Notify::new();
         let mut running = FuturesUnordered::new();
         loop {
             if let Some(position) = waiting.pop_front() {
-                running.push(self.signers[position].pursue(&message, &delayed));
+                running.push(self.signers[position].sign_with_retries(&message, &delayed));
             }
             tokio::select! {
                 Some(result) = running.next() => {
@@ -140,7 +142,7 @@ impl Signers {
     }
 }
 
-fn unsigned(order: &SigningOrder) -> Signatures {
+fn no_share_errors(order: &SigningOrder) -> Signatures {
     order.messages().iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect()
 }
 

@@ -65,8 +65,10 @@ impl Connection {
     pub(super) fn new(config: &RemoteSignerConfig) -> Result<Connection, Error> {
         let signer = shown(&config.url);
         let files_changed = RwLock::new(changes(config));
-        let http = clients(config).map_err(|why| Error::RemoteSigner { signer: signer.clone(), why })?;
-        let (config, http) = (config.clone(), RwLock::new(http));
+        let http =
+            build_clients(config).map_err(|why| Error::RemoteSigner { signer: signer.clone(), why })?;
+        let config = config.clone();
+        let http = RwLock::new(http);
         Ok(Connection {
             signer,
             config,
@@ -86,7 +88,7 @@ impl Connection {
         }
         *known = found;
         let signer = &self.signer;
-        match clients(&self.config) {
+        match build_clients(&self.config) {
             Ok(clients) => {
                 *self.http.write() = clients;
                 tracing::info!(
@@ -147,7 +149,7 @@ impl Connection {
         }
         let response = response.map_err(|error| self.problem(&error))?;
         let status = response.status();
-        let body = read(response, max_bytes).await.map_err(|error| self.problem(&error))?;
+        let body = read_body(response, max_bytes).await.map_err(|error| self.problem(&error))?;
         Ok(Answer { status, body, max_bytes })
     }
 
@@ -194,7 +196,7 @@ impl Answer {
 }
 
 /// What makes the requests.
-fn clients(config: &RemoteSignerConfig) -> Result<Clients, String> {
+fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, String> {
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {
         "https" => Some(trust::client_tls(config)?),
@@ -229,7 +231,7 @@ pub(super) fn shown(url: &Url) -> String {
 }
 
 /// Reads until the end, or until there is more than allowed.
-async fn read(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, reqwest::Error> {
+async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, reqwest::Error> {
     let mut body = Vec::new();
     while body.len() <= max_bytes
         && let Some(chunk) = response.chunk().await?

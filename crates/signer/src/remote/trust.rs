@@ -18,7 +18,7 @@ use super::RemoteSignerConfig;
 /// A file cannot be used: which, and what to do.
 pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, String> {
     let trusted = match &config.certificate_authority {
-        Some(path) => certificates(path)?,
+        Some(path) => read_certificates(path)?,
         None => https::system_certificates(),
     };
     let builder = https::config_trusting(trusted)
@@ -26,7 +26,7 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, St
     let Some((certificate, key)) = &config.client_certificate else {
         return Ok(builder.with_no_client_auth());
     };
-    let chain = certificates(certificate)?;
+    let chain = read_certificates(certificate)?;
     let secret = builder.crypto_provider().key_provider.load_private_key(private_key(key)?).map_err(|_| {
         format!("{} has a key of a kind that cannot be used: take RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519", key.display())
     })?;
@@ -89,7 +89,7 @@ fn is_about_certificate(alert: AlertDescription) -> bool {
     )
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let pem = read(path)?;
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match all {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The pause after the first failure that may pass. It doubles each time.
+/// The pause after the first transient failure. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// How often a message is asked for if the answers hold no signature. Such answers usually mean that the address is no signer's.
@@ -45,13 +45,13 @@ impl WatchedSigner {
         WatchedSigner { signer, health: Mutex::default() }
     }
 
-    pub(super) fn is_resting(&self) -> bool {
+    pub(super) fn has_failed_recently(&self) -> bool {
         self.health.lock().rests_until.is_some_and(|end| Instant::now() < end)
     }
 
     /// Asks for the order's only message until it is signed, a failure lasts, or the deadline has come. `delayed` is notified whenever a
     /// request is overdue or has to be repeated.
-    pub(super) async fn pursue(
+    pub(super) async fn sign_with_retries(
         &self,
         order: &SigningOrder,
         delayed: &Notify,
@@ -63,7 +63,7 @@ impl WatchedSigner {
             tries += 1;
             let result = tokio::select! {
                 biased;
-                result = self.ask(order) => result,
+                result = self.request_signature(order) => result,
                 result = self.repeat_when_overdue(order, delayed) => result,
             };
             let why = match result {
@@ -76,7 +76,7 @@ impl WatchedSigner {
             self.note_failure(began, why.code());
             let is_no_signer =
                 matches!(why, SignerError::NoSignature { .. }) && tries >= TRIES_WITHOUT_SIGNATURE;
-            if !may_pass(&why) || is_no_signer || Instant::now() + pause >= order.until().into() {
+            if !is_transient(&why) || is_no_signer || Instant::now() + pause >= order.until().into() {
                 return Err(why);
             }
             delayed.notify_one();
@@ -85,9 +85,9 @@ impl WatchedSigner {
         }
     }
 
-    async fn ask(&self, order: &SigningOrder) -> Result<SignatureBytes, SignerError> {
+    async fn request_signature(&self, order: &SigningOrder) -> Result<SignatureBytes, SignerError> {
         let asked_at = Instant::now();
-        let signature = self.signer.sign(copy(order)).await.remove(0)?;
+        let signature = self.signer.sign(copy_order(order)).await.remove(0)?;
         self.health.lock().latency = asked_at.elapsed();
         Ok(signature)
     }
@@ -107,7 +107,7 @@ impl WatchedSigner {
         loop {
             pause *= 2;
             let next_try = Instant::now() + pause;
-            let repetition = async { self.signer.sign_again(copy(order)).await.remove(0) };
+            let repetition = async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             match timeout_at(next_try, repetition).await {
                 Ok(Ok(signature)) => return Ok(signature),
                 Ok(Err(why)) => {
@@ -125,18 +125,21 @@ impl WatchedSigner {
     fn note_answer(&self) {
         let mut health = self.health.lock();
         health.answered_at = Some(Instant::now());
-        if health.rests_until.take().is_some() {
+        let had_failed = health.rests_until.take().is_some();
+        if had_failed {
             tracing::info!(topic = "sign", signer = self.signer.name(), "a signer answers again");
         }
     }
 
-    /// Lets the signer rest, unless it has answered another message since this one was first asked for.
+    /// Ranks the signer last for a while, unless it has answered another message since this one was first asked for.
     fn note_failure(&self, asked_at: Instant, reason: &str) {
         let mut health = self.health.lock();
         if health.answered_at >= Some(asked_at) {
             return;
         }
-        if health.rests_until.replace(Instant::now() + REST).is_none() {
+        let is_first_failure = health.rests_until.is_none();
+        health.rests_until = Some(Instant::now() + REST);
+        if is_first_failure {
             tracing::warn!(
                 topic = "sign",
                 signer = self.signer.name(),
@@ -148,7 +151,7 @@ impl WatchedSigner {
 }
 
 /// Whether the same request may succeed a moment later, as when a remote signer restarts or is overloaded.
-pub(super) fn may_pass(error: &SignerError) -> bool {
+pub(super) fn is_transient(error: &SignerError) -> bool {
     matches!(
         error,
         SignerError::Unreachable { .. }
@@ -157,6 +160,6 @@ pub(super) fn may_pass(error: &SignerError) -> bool {
     )
 }
 
-fn copy(order: &SigningOrder) -> SigningOrder {
+fn copy_order(order: &SigningOrder) -> SigningOrder {
     order.copy_subset(&[0], order.until())
 }
