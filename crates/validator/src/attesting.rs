@@ -13,10 +13,10 @@ use futures::future::{join, join_all};
 use slashing::{DutyId, Kind};
 use tokio::time::timeout;
 
-use crate::signing::{Batches, hand_in};
+use crate::signing::{Batches, submit_batches};
 use crate::{Client, Failure, Node};
 
-/// What is less urgent waits so long for attestations. The signatures of a large sync committee would keep every processor busy.
+/// How long less urgent duties wait for the attestations. The signatures of a large sync committee would keep every processor busy.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// The node answers a request for attestation data in the attestation's slot and in the next one.
@@ -30,17 +30,17 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let mut failed = Vec::new();
     loop {
         let other_attesters = || {
-            let duties = attesters(&client, slot);
+            let duties = own_attesters(&client, slot);
             if duties.is_empty() {
                 client.note_attested(slot);
                 return None;
             }
-            (duties != failed).then_some(duties)
+            if duties != failed { Some(duties) } else { None }
         };
         let Some(duties) = client.find_duties(Slot(slot.0 + ANSWERED_SLOTS), other_attesters).await else {
             return;
         };
-        match vote(&client, slot).await {
+        match sign_attestations(&client, slot).await {
             Ok((data, duties, signed)) => {
                 // One validator's missing signature must not keep the others from aggregating.
                 let attesting = submit_attestations(&client, data, &duties, signed);
@@ -61,14 +61,14 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
 }
 
 /// The slot's attesters whose key shares the signer has.
-fn attesters<N: Node>(client: &Client<N>, slot: Slot) -> Vec<AttesterDuty> {
+fn own_attesters<N: Node>(client: &Client<N>, slot: Slot) -> Vec<AttesterDuty> {
     let own = client.parts.signer.validators();
-    let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);
+    let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has_share(&own, &duty.pubkey);
     client.duties.attesters_with(client.parts.spec.epoch_of(slot), is_own).duties
 }
 
 /// Begins to sign what the node has decided. Returns that, the attesters, and their signatures.
-async fn vote<N: Node>(
+async fn sign_attestations<N: Node>(
     client: &Client<N>,
     slot: Slot,
 ) -> Result<(AttestationData, Vec<AttesterDuty>, Batches<'_, PublicKeyBytes>), Failure> {
@@ -77,7 +77,7 @@ async fn vote<N: Node>(
         return Err(Failure::OtherDuty(format!("attestation data of slot {}", data.slot)));
     }
     // The node may have waited for new duties before it decided.
-    let duties = attesters(client, slot);
+    let duties = own_attesters(client, slot);
     let message = |duty: &AttesterDuty| {
         let signed = Signed::Attestation {
             data,
@@ -109,14 +109,21 @@ async fn submit_attestations<N: Node>(
             signature,
         }
     };
-    hand_in(data.slot, signed, attestation, |attestations| node.submit_attestations(attestations)).await;
+    submit_batches(data.slot, signed, attestation, |attestations| node.submit_attestations(attestations))
+        .await;
     let _ = timeout(HEAD_START, node.attestations_published(data.slot)).await;
     client.note_attested(data.slot);
 }
 
 impl<N> Client<N> {
     fn note_attested(&self, slot: Slot) {
-        self.attested.send_if_modified(|last| std::mem::replace(last, slot.max(*last)) < slot);
+        self.attested.send_if_modified(|last| {
+            if slot <= *last {
+                return false;
+            }
+            *last = slot;
+            true
+        });
     }
 
     /// Waits until the slot's attestations are done, if there are any, but not for long.
@@ -130,7 +137,8 @@ type Aggregator = (AttesterDuty, SignatureBytes);
 
 /// Aggregates the vote for every committee in which a validator was selected, when aggregates are due.
 async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: Vec<AttesterDuty>) {
-    let (spec, slot) = (&client.parts.spec, data.slot);
+    let spec = &client.parts.spec;
+    let slot = data.slot;
     let due_ns = spec.slot_start_ns(slot) + spec.aggregate_due_ns(slot);
     // The validator clients of some peers sign their selection proofs only in the duty's epoch or slot.
     if duties.iter().any(|duty| client.duties.selection(spec.epoch_of(slot), duty).is_none()) {
@@ -142,7 +150,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
         }
     }
     client.parts.clock.until(due_ns).await;
-    let committees = selected(client, duties).into_iter();
+    let committees = selected_aggregators(client, duties).into_iter();
     join_all(committees.map(|(committee, aggregators)| async move {
         if let Err(why) = aggregate_committee(client, data, committee, aggregators).await {
             tracing::warn!(
@@ -155,7 +163,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
 }
 
 /// The validators whose complete selection proofs select them.
-fn selected<N: Node>(
+fn selected_aggregators<N: Node>(
     client: &Client<N>,
     duties: Vec<AttesterDuty>,
 ) -> BTreeMap<CommitteeIndex, Vec<Aggregator>> {
@@ -189,6 +197,7 @@ async fn aggregate_committee<N: Node>(
     let complete = |(position, signature): (usize, SignatureBytes)| {
         AggregateAndProof::clone(&messages[position]).sign(signature)
     };
-    hand_in(data.slot, signed, complete, |aggregates| client.parts.node.submit_aggregates(aggregates)).await;
+    submit_batches(data.slot, signed, complete, |aggregates| client.parts.node.submit_aggregates(aggregates))
+        .await;
     Ok(())
 }

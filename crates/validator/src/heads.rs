@@ -51,12 +51,14 @@ impl<N: Node> Client<N> {
     }
 
     async fn ask_until_verified(&self, slot: Slot, end_ns: i64) -> Result<Root, Failure> {
-        let (spec, clock) = (&self.parts.spec, &self.parts.clock);
+        let spec = &self.parts.spec;
+        let clock = &self.parts.clock;
         // The last moment at which a message still reaches the aggregators before their contributions are due.
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot) - spec.slot_duration_ns() / 12;
         loop {
             let answer = self.parts.node.head().await;
-            let (announced, now_ns) = (*self.heads.borrow(), clock.now_ns());
+            let announced = *self.heads.borrow();
+            let now_ns = clock.now_ns();
             // Another beacon node may answer that has not got the slot's block yet. That block is worth waiting for.
             let awaits_other = |block| announced.slot == slot && announced.block != block && now_ns < due_ns;
             let why = match answer {

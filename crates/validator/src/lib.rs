@@ -99,7 +99,8 @@ pub struct Client<N> {
 impl<N: Node> Client<N> {
     /// Creates a client. It does nothing until it is told duties and [runs](Client::run).
     pub fn new(parts: Parts<N>) -> Arc<Client<N>> {
-        let (duties, heads) = (Duties::default(), watch::Sender::new(Head::default()));
+        let duties = Duties::default();
+        let heads = watch::Sender::new(Head::default());
         let attested = watch::Sender::new(Slot::default());
         Arc::new(Client { parts, duties, heads, attested, contributors: selecting::Contributors::default() })
     }
@@ -193,7 +194,8 @@ impl<N: Node> Client<N> {
 
     /// Waits until so many percent of the current slot are over.
     pub async fn until_part(&self, percent: i64) {
-        let (spec, slot) = (&self.parts.spec, self.slot_now());
+        let spec = &self.parts.spec;
+        let slot = self.slot_now();
         let begun = spec.slot_start_ns(slot);
         let length = spec.slot_start_ns(Slot(slot.0 + 1)) - begun;
         self.parts.clock.until(begun + length / 100 * percent).await;

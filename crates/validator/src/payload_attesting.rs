@@ -5,7 +5,7 @@ use std::sync::Arc;
 use duty::Signed;
 use eth::{Fork, PayloadAttestationMessage, PtcDuty, SignatureBytes, Slot};
 
-use crate::signing::hand_in;
+use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
 /// Votes with every member whose share the signer has, as soon as the payload is due.
@@ -20,8 +20,8 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let members = || {
         let mut duties = client.duties.payload_committee(epoch)?;
         let own = client.parts.signer.validators();
-        duties.retain(|duty| duty.slot == slot && client.has(&own, &duty.pubkey));
-        (!duties.is_empty()).then_some(duties)
+        duties.retain(|duty| duty.slot == slot && client.has_share(&own, &duty.pubkey));
+        if duties.is_empty() { None } else { Some(duties) }
     };
     let Some(duties) = client.find_duties(Slot(slot.0 + 1), members).await else { return };
     if let Err(why) = attest_with(&client, slot, &duties).await {
@@ -42,6 +42,6 @@ async fn attest_with<N: Node>(client: &Client<N>, slot: Slot, duties: &[PtcDuty]
         let validator_index = duties[position].validator_index;
         PayloadAttestationMessage { validator_index, data, signature }
     };
-    hand_in(slot, signed, vote, |votes| client.parts.node.submit_payload_attestations(votes)).await;
+    submit_batches(slot, signed, vote, |votes| client.parts.node.submit_payload_attestations(votes)).await;
     Ok(())
 }

@@ -13,7 +13,7 @@ use eth::{
 use futures::StreamExt;
 use slashing::{DutyId, Kind};
 
-use crate::signing::hand_in;
+use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
 /// Proposes if the slot's proposer is a validator whose share the signer has. Reveals are signed ahead, so a reorganisation may
@@ -44,18 +44,18 @@ pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
 
 async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>) {
     let Some(duty) = duty else { return };
-    let Some(randao_reveal) = reveal(client, duty).await else { return };
-    if let Err(why) = propose_with(client, duty, randao_reveal).await {
+    let Some(randao_reveal) = sign_randao_reveal(client, duty).await else { return };
+    if let Err(why) = propose_block(client, duty, randao_reveal).await {
         tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "the block or its payload was not signed");
     }
 }
 
 /// Signs the RANDAO reveal. A signer that fails ahead of the slot, or does not have the key share yet, is asked again when the
 /// slot begins.
-async fn reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<SignatureBytes> {
+async fn sign_randao_reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<SignatureBytes> {
     let ProposerDuty { pubkey, slot, .. } = duty;
     let sign = || async move {
-        if !client.has(&client.parts.signer.validators(), &pubkey) {
+        if !client.has_share(&client.parts.signer.validators(), &pubkey) {
             return None;
         }
         let reveal = Signed::Randao { epoch: client.parts.spec.epoch_of(slot) };
@@ -70,7 +70,7 @@ async fn reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<Signa
     sign().await
 }
 
-async fn propose_with<N: Node>(
+async fn propose_block<N: Node>(
     client: &Client<N>,
     duty: ProposerDuty,
     randao_reveal: SignatureBytes,
@@ -80,7 +80,8 @@ async fn propose_with<N: Node>(
     if proposal.slot() != slot || proposal.proposer_index() != duty.validator_index {
         return Err(Failure::OtherDuty(format!("a block of another duty: {proposal:?}")));
     }
-    let (is_self_built, block) = (proposal.is_self_built(), proposal.block_root());
+    let is_self_built = proposal.is_self_built();
+    let block = proposal.block_root();
     let proposal = Arc::new(proposal);
     let message = (pubkey, Signed::Block(Arc::clone(&proposal)));
     let id = DutyId { slot, kind: Kind::Block };
@@ -103,14 +104,14 @@ async fn sign_payload<N: Node>(client: &Client<N>, duty: ProposerDuty, block: Ro
 }
 
 impl<N: Node> Client<N> {
-    /// Has what proposers ask for signed and hands it in. All clients of a cluster have to ask for the same. Those of
-    /// validators without a share here are left out. Returns whether nothing failed; what did may be asked for again.
+    /// Signs and submits proposer preferences, for the validators whose key shares the signer has. All clients of a cluster must sign the
+    /// same preferences, or their partial signatures do not combine. Returns false if any has failed; the caller may then try again.
     pub async fn prefer(&self, preferences: Vec<ProposerPreferences>) -> bool {
         let own = self.parts.signer.validators();
         let keys: BTreeMap<ValidatorIndex, PublicKeyBytes> = self.duties.validators();
         let of_own = preferences.into_iter().filter_map(|preferences| {
             let pubkey = *keys.get(&preferences.validator_index)?;
-            self.has(&own, &pubkey).then_some((pubkey, preferences))
+            if self.has_share(&own, &pubkey) { Some((pubkey, preferences)) } else { None }
         });
         let of_own: Vec<(PublicKeyBytes, ProposerPreferences)> = of_own.collect();
         let messages =
@@ -121,13 +122,13 @@ impl<N: Node> Client<N> {
             signature,
         };
         let submit = |items| self.parts.node.submit_preferences(items);
-        hand_in(self.slot_now(), signed, complete, submit).await == of_own.len()
+        submit_batches(self.slot_now(), signed, complete, submit).await == of_own.len()
     }
 
-    /// Has signed what these proposers show to builders, and hands it in, like [`Client::prefer`].
+    /// Signs and submits the proposers' authorizations of requests to builders, like [`Client::prefer`].
     pub async fn ask_builders(&self, mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>) -> bool {
         let own = self.parts.signer.validators();
-        requests.retain(|(pubkey, _)| self.has(&own, pubkey));
+        requests.retain(|(pubkey, _)| self.has_share(&own, pubkey));
         let messages =
             requests.iter().map(|(pubkey, request)| (*pubkey, Signed::BuilderRequest(request.clone())));
         let signed = self.sign(self.slot_now(), messages);
@@ -136,6 +137,6 @@ impl<N: Node> Client<N> {
             (pubkey, SignedBuilderRequestAuth { message, signature })
         };
         let submit = |items| self.parts.node.submit_to_builders(items);
-        hand_in(self.slot_now(), signed, complete, submit).await == requests.len()
+        submit_batches(self.slot_now(), signed, complete, submit).await == requests.len()
     }
 }

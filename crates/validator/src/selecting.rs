@@ -49,7 +49,7 @@ impl Contributors {
     /// None if the signer has the key shares of other members by now.
     pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
         let (asked, selected) = self.0.lock().remove(&slot)?;
-        (asked == members).then_some(selected)
+        if asked == members { Some(selected) } else { None }
     }
 }
 
@@ -77,7 +77,7 @@ impl<N: Node> Client<N> {
     async fn select_among(&self, epoch: Epoch, attesters: Attesters) -> Result<bool, Failure> {
         let Attesters { dependent_root, mut duties } = attesters;
         let own = self.parts.signer.validators();
-        duties.retain(|duty| self.has(&own, &duty.pubkey));
+        duties.retain(|duty| self.has_share(&own, &duty.pubkey));
         drop(own);
         // The earliest duties need their proofs first.
         duties.sort_by_key(|duty| duty.slot);

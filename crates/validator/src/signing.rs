@@ -37,7 +37,7 @@ pub trait Permits: Send + Sync + fmt::Debug {
 
 impl<N: Node> Client<N> {
     /// Whether the signer has a share of the validator.
-    pub(crate) fn has(&self, own: &BTreeSet<GroupKey>, pubkey: &PublicKeyBytes) -> bool {
+    pub(crate) fn has_share(&self, own: &BTreeSet<GroupKey>, pubkey: &PublicKeyBytes) -> bool {
         own.contains(&GroupKey(*pubkey))
     }
 
@@ -160,7 +160,7 @@ impl<N: Node> Client<N> {
 
 /// Submits each batch when it comes, whatever the signers and the earlier submissions do. `complete` makes a signed message of a signature.
 /// Logs what the node refuses, and returns how many messages it has taken.
-pub(crate) async fn hand_in<Name, Item, Submission>(
+pub(crate) async fn submit_batches<Name, Item, Submission>(
     slot: Slot,
     batches: Batches<'_, Name>,
     complete: impl Fn((Name, SignatureBytes)) -> Item,

@@ -10,7 +10,7 @@ use eth::{
 use futures::future::{join, join_all};
 
 use crate::selecting::Contributor;
-use crate::signing::hand_in;
+use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
 /// The part of a slot, in percent, after which the next slot's selection proofs are signed: the block and the votes are done, and
@@ -89,7 +89,7 @@ fn period_of<N: Node>(client: &Client<N>, slot: Slot) -> u64 {
 fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
     let own = client.parts.signer.validators();
     let duties = client.duties.sync(period_of(client, slot)).unwrap_or_default().into_iter();
-    duties.filter(|duty| client.has(&own, &duty.pubkey)).collect()
+    duties.filter(|duty| client.has_share(&own, &duty.pubkey)).collect()
 }
 
 /// The head that the node names for the cluster.
@@ -111,7 +111,7 @@ async fn sign_head<N: Node>(client: &Client<N>, slot: Slot, head: Root, duties: 
         let validator_index = duties[position].validator_index;
         SyncCommitteeMessage { slot, beacon_block_root: head, validator_index, signature }
     };
-    hand_in(slot, signed, message, |messages| client.parts.node.submit_sync_messages(messages)).await;
+    submit_batches(slot, signed, message, |messages| client.parts.node.submit_sync_messages(messages)).await;
 }
 
 /// Contributes for every subcommittee in which a validator was selected, when contributions are due.
@@ -158,7 +158,9 @@ async fn contribute_for<N: Node>(
     let complete = |(position, signature): (usize, SignatureBytes)| {
         ContributionAndProof::clone(&messages[position]).sign(signature)
     };
-    hand_in(slot, signed, complete, |contributions| client.parts.node.submit_contributions(contributions))
-        .await;
+    submit_batches(slot, signed, complete, |contributions| {
+        client.parts.node.submit_contributions(contributions)
+    })
+    .await;
     Ok(())
 }
