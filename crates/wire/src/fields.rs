@@ -73,7 +73,8 @@ fn malformed(what: &str) -> Reject {
 
 /// One entry of a map: key and value, either of which may have been left out as empty.
 pub(crate) fn map_entry(entry: &[u8]) -> Result<(&[u8], &[u8]), Reject> {
-    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
+    let mut key: &[u8] = &[];
+    let mut value: &[u8] = &[];
     for field in Fields::of(entry) {
         match field? {
             Field::Bytes(1, bytes) => key = bytes,

@@ -61,7 +61,8 @@ pub fn peer_info_sample() -> Vec<u8> {
 
 /// Decodes a message of a key ceremony, encodes it and decodes it again.
 pub fn ceremony(channel: Channel, bytes: &[u8]) {
-    let (here, there) = (ceremony_codec(HERE), ceremony_codec(THERE));
+    let here = ceremony_codec(HERE);
+    let there = ceremony_codec(THERE);
     let read =
         |bytes: Vec<u8>| here.input(&IncomingMessage { from: THERE, channel, bytes, request_id: None });
     let Ok(input) = read(bytes.to_vec()) else { return };
@@ -112,7 +113,8 @@ pub fn ceremony_samples() -> Vec<(Channel, Vec<u8>)> {
 }
 
 fn pedersen_samples(codec: &Codec) -> Vec<(Channel, Vec<u8>)> {
-    let (session, signature) = ([1; 32], [2; 96]);
+    let session = [1; 32];
+    let signature = [2; 96];
     let deals = vec![Deal { member: 0, sealed: [3; 96] }, Deal { member: 2, sealed: [4; 96] }];
     let responses = vec![Response { dealer: 0, is_right: true }, Response { dealer: 1, is_right: false }];
     let justifications = vec![Justification { member: 2, share: [5; 32] }];

@@ -29,7 +29,9 @@ pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
 pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     let EndorsedAnnouncement { announcement, signatures } = announcement;
     let mut out = envelope(announcement.content.topic(), IN_MESSAGE, &announcement.wire);
-    signatures.iter().for_each(|signature| put_bytes(3, signature, &mut out));
+    for signature in signatures {
+        put_bytes(3, signature, &mut out);
+    }
     out
 }
 

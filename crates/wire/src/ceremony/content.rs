@@ -159,7 +159,9 @@ pub(super) fn sized<const N: usize>(bytes: &[u8], what: &'static str) -> Result<
 
 fn write_entries(entries: impl Iterator<Item = impl prost::Message>) -> Vec<u8> {
     let mut out = Vec::new();
-    entries.for_each(|entry| put_bytes(1, &entry.encode_to_vec(), &mut out));
+    for entry in entries {
+        put_bytes(1, &entry.encode_to_vec(), &mut out);
+    }
     out
 }
 

@@ -26,7 +26,9 @@ impl Codec {
         put_bytes(1, &self.definition_hash, &mut out);
         put_bytes(2, &keys.key, &mut out);
         let mut shares = Vec::new();
-        keys.shares.iter().for_each(|share| put_bytes(1, share, &mut shares));
+        for share in &keys.shares {
+            put_bytes(1, share, &mut shares);
+        }
         if !shares.is_empty() {
             put_bytes(3, &shares, &mut out);
         }
@@ -48,7 +50,9 @@ impl Codec {
             PedersenMessage::ShareKey(key) => {
                 let mut out = Vec::new();
                 put_bytes(1, &self.definition_hash, &mut out);
-                key.iter().for_each(|key| put_bytes(2, key, &mut out));
+                if let Some(key) = key {
+                    put_bytes(2, key, &mut out);
+                }
                 (Channel::ShareKeys, out)
             }
         }

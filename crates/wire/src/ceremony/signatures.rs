@@ -68,7 +68,8 @@ impl Codec {
         let mut signatures = BTreeMap::new();
         for entry in entries {
             let (key, entry) = entry?;
-            let (key, signature) = (group_key(key)?, self.read_signature(from, entry)?);
+            let key = group_key(key)?;
+            let signature = self.read_signature(from, entry)?;
             if signatures.insert(key, signature).is_some() {
                 return Err(Reject::TwiceTheKey);
             }

@@ -21,7 +21,8 @@ pub(crate) fn encode(type_url: &str, message: &[u8]) -> Vec<u8> {
 
 /// The type's name and the message inside.
 pub(crate) fn decode(any: &[u8]) -> Result<(&str, &[u8]), Reject> {
-    let (mut type_url, mut message): (&[u8], &[u8]) = (&[], &[]);
+    let mut type_url: &[u8] = &[];
+    let mut message: &[u8] = &[];
     for field in Fields::of(any) {
         match field? {
             Field::Bytes(1, bytes) => type_url = bytes,

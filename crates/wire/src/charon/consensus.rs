@@ -98,7 +98,7 @@ impl Codec {
         limits::size(bytes.len())?;
         let envelope = Envelope::read(bytes, self.peers.len())?;
         let (duty, message) = self.justified(envelope.message, &envelope.justification)?;
-        let sent = self.values(duty.kind, &envelope.values)?;
+        let sent = self.decode_values(duty.kind, &envelope.values)?;
         if sent.iter().any(is_held_block) {
             return Err(BAD_BLOCK_HEADER);
         }
@@ -112,9 +112,9 @@ impl Codec {
         signed: &[u8],
         justification: &[&[u8]],
     ) -> Result<(Duty, Message), Reject> {
-        let (duty, mut message) = self.verified(signed)?;
+        let (duty, mut message) = self.verify_message(signed)?;
         for entry in justification {
-            let (other, entry) = self.verified(entry)?;
+            let (other, entry) = self.verify_message(entry)?;
             if other != duty {
                 return Err(Reject::ForeignJustification);
             }
@@ -124,13 +124,13 @@ impl Codec {
     }
 
     /// A signed message whose signature is good.
-    fn verified(&self, signed: &[u8]) -> Result<(Duty, Message), Reject> {
+    fn verify_message(&self, signed: &[u8]) -> Result<(Duty, Message), Reject> {
         limits::signed(signed.len())?;
         let mut decoded = proto::QbftMessage::decode(signed)?;
         if decoded.encode_to_vec() != signed {
             return Err(Reject::NotCanonical("a signed message"));
         }
-        let (duty, message) = self.meaning(&decoded, signed)?;
+        let (duty, message) = self.interpret_message(&decoded, signed)?;
         let digest = digest(signed);
         if self.cache().is_verified(&digest) {
             return Ok((duty, message));
@@ -145,11 +145,16 @@ impl Codec {
         Ok((duty, message))
     }
 
-    fn meaning(&self, message: &proto::QbftMessage, signed: &[u8]) -> Result<(Duty, Message), Reject> {
+    fn interpret_message(
+        &self,
+        message: &proto::QbftMessage,
+        signed: &[u8],
+    ) -> Result<(Duty, Message), Reject> {
         let duty = message.duty.as_ref().ok_or(Reject::Missing("duty"))?;
         let kind = kind(message.r#type).ok_or(Reject::MessageType(message.r#type))?;
         let duty = Duty::new(Slot(duty.slot), duty_kind(duty.r#type)?);
-        let (round, prepared_round) = (message.round, message.prepared_round);
+        let round = message.round;
+        let prepared_round = message.prepared_round;
         let out_of_range = Reject::Round { round, prepared_round };
         let numbers = (u64::try_from(round).ok().and_then(Round::new), u64::try_from(prepared_round).ok());
         let (Some(round), Some(prepared_round)) = numbers else {
@@ -171,7 +176,7 @@ impl Codec {
         Ok((duty, message))
     }
 
-    fn values(&self, kind: DutyKind, encoded: &[&[u8]]) -> Result<Vec<Value>, Reject> {
+    fn decode_values(&self, kind: DutyKind, encoded: &[&[u8]]) -> Result<Vec<Value>, Reject> {
         let value = |any: &&[u8]| match any::decode(any)? {
             (type_url, value) if type_url == type_of(kind) => self.value(kind, value),
             (other, _) => Err(Reject::ValueType(other.chars().take(80).collect())),
@@ -227,7 +232,8 @@ struct Envelope<'a> {
 impl<'a> Envelope<'a> {
     /// Finds the parts. It counts them first, so that a hostile message cannot cause large allocations.
     fn read(bytes: &'a [u8], peers: usize) -> Result<Envelope<'a>, Reject> {
-        let (mut justifications, mut values) = (0, 0);
+        let mut justifications = 0;
+        let mut values = 0;
         for field in Fields::of(bytes) {
             match field? {
                 Field::Bytes(2, _) => justifications += 1,

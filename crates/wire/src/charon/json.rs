@@ -23,7 +23,7 @@ pub(super) fn is_text(bytes: &[u8]) -> bool {
 
 fn beginning_with<'a>(bracket: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     let trimmed = bytes.trim_ascii();
-    trimmed.starts_with(bracket).then_some(trimmed)
+    if trimmed.starts_with(bracket) { Some(trimmed) } else { None }
 }
 
 /// Decodes the bytes as SSZ, or else as JSON. For types whose SSZ may begin with any byte, but has a size that no JSON

@@ -70,7 +70,9 @@ impl Codec {
         let is_root =
             |_: &GroupKey, partial: &mut Partial| matches!(partial.signed, Signed::BlockRoot { .. });
         let roots: Vec<GroupKey> = decoded.set.partials.extract_if(.., is_root).map(|(key, _)| key).collect();
-        roots.into_iter().for_each(|key| decoded.refuse(|| key.to_string(), BAD_BLOCK_HEADER));
+        for key in roots {
+            decoded.refuse(|| key.to_string(), BAD_BLOCK_HEADER);
+        }
         Ok(decoded)
     }
 
@@ -82,11 +84,12 @@ impl Codec {
     pub fn partial_set(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
         let (duty, entries) = read_set(bytes)?;
         let duty = Duty::new(Slot(duty.slot), signed_kind(duty.r#type)?);
-        let (mut decoded, mut seen) = (DecodedPartials::new(duty), BTreeSet::new());
+        let mut decoded = DecodedPartials::new(duty);
+        let mut seen = BTreeSet::new();
         for entry in entries {
             let (key, entry) = entry?;
             let partial = if seen.insert(key) {
-                self.entry(duty.kind, from, key, entry)
+                self.decode_entry(duty.kind, from, key, entry)
             } else {
                 Err(Reject::TwiceTheKey)
             };
@@ -98,7 +101,7 @@ impl Codec {
         if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(decoded.compacted()) }
     }
 
-    fn entry(
+    fn decode_entry(
         &self,
         kind: DutyKind,
         from: PeerIndex,
@@ -189,7 +192,8 @@ pub(crate) fn write_set(duty: &proto::Duty, entries: &[u8]) -> Vec<u8> {
 pub(crate) fn read_set(
     bytes: &[u8],
 ) -> Result<(proto::Duty, impl Iterator<Item = Result<(&[u8], &[u8]), Reject>>), Reject> {
-    let (mut duty, mut set) = (None, None);
+    let mut duty = None;
+    let mut set = None;
     for field in Fields::of(bytes) {
         match field? {
             Field::Bytes(1, bytes) => duty = Some(bytes),

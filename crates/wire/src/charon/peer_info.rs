@@ -152,9 +152,10 @@ impl SuiteVersion<'_> {
         let (numbers, label) =
             version.split_once('-').map_or((version, None), |(numbers, label)| (numbers, Some(label)));
         let mut numbers = numbers.split('.').map(|number| number.parse().ok());
-        let (major, minor) = (numbers.next()??, numbers.next()??);
+        let major = numbers.next()??;
+        let minor = numbers.next()??;
         let rest_is_numeric = numbers.all(|number: Option<u32>| number.is_some());
-        rest_is_numeric.then_some(SuiteVersion { numbers: (major, minor), label })
+        if rest_is_numeric { Some(SuiteVersion { numbers: (major, minor), label }) } else { None }
     }
 }
 

@@ -71,7 +71,7 @@ impl Codec {
             return Ok(value);
         }
         let set = read_set(received)?;
-        let content = self.content(kind, &set)?;
+        let content = self.decode_content(kind, &set)?;
         if set.values().any(|entry| json::is_text(entry)) {
             // JSON needs a few times the bytes of SSZ. More is padding, which every node that votes for the value would
             // forward.
@@ -91,11 +91,11 @@ impl Codec {
         self.cache().forget_large_values();
     }
 
-    fn content(&self, kind: DutyKind, set: &BTreeMap<&[u8], &[u8]>) -> Result<Content, Reject> {
+    fn decode_content(&self, kind: DutyKind, set: &BTreeMap<&[u8], &[u8]>) -> Result<Content, Reject> {
         let preset = self.spec.preset;
         match kind {
             DutyKind::Attester => {
-                let data: BTreeMap<_, _> = contents(set, attester::decode_value)?;
+                let data: BTreeMap<_, _> = decode_entries(set, attester::decode_value)?;
                 Ok(Content::Attester(data.into()))
             }
             DutyKind::Proposer => {
@@ -106,16 +106,16 @@ impl Codec {
                 Ok(Content::Proposer { key: group_key(key)?, proposal })
             }
             DutyKind::Aggregator => {
-                let aggregates = contents(set, |bytes| aggregator::decode_value(preset, bytes))?;
+                let aggregates = decode_entries(set, |bytes| aggregator::decode_value(preset, bytes))?;
                 Ok(Content::Aggregator(aggregates.into()))
             }
             DutyKind::SyncContribution => {
-                let contributions = contents(set, |bytes| sync_committee::decode_value(preset, bytes))?;
+                let contributions = decode_entries(set, |bytes| sync_committee::decode_value(preset, bytes))?;
                 Ok(Content::SyncContribution(contributions.into()))
             }
-            DutyKind::PayloadAttestation => {
-                Ok(Content::PayloadAttestation(contents(set, payload::decode_attestation_value)?.into()))
-            }
+            DutyKind::PayloadAttestation => Ok(Content::PayloadAttestation(
+                decode_entries(set, payload::decode_attestation_value)?.into(),
+            )),
             other => Err(Reject::UnsupportedDuty(other)),
         }
     }
@@ -133,7 +133,7 @@ fn entries<'a, T: 'a>(
     set.map(|(key, content)| (key.to_string(), encode(content))).collect()
 }
 
-fn contents<T>(
+fn decode_entries<T>(
     set: &BTreeMap<&[u8], &[u8]>,
     decode: impl Fn(&[u8]) -> Result<T, Reject>,
 ) -> Result<BTreeMap<GroupKey, T>, Reject> {

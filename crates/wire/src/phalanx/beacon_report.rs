@@ -46,9 +46,10 @@ pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
 
 /// Ignores the flags of later versions, takes their roles for the weakest one, and their conditions for some trouble.
 pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
-    let ([flags, quorum], head_slot) = (reader.array()?, reader.optional()?.map(Slot));
-    let table = list(reader, MOST_CHECKPOINTS, |reader| {
-        Ok(Checkpoints { source: checkpoint(reader)?, target: checkpoint(reader)? })
+    let [flags, quorum] = reader.array()?;
+    let head_slot = reader.optional()?.map(Slot);
+    let table = read_list(reader, MOST_CHECKPOINTS, |reader| {
+        Ok(Checkpoints { source: read_checkpoint(reader)?, target: read_checkpoint(reader)? })
     })?;
     let at = |place: u8| {
         let listed =
@@ -56,11 +57,12 @@ pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
         usize::from(place).checked_sub(1).map(listed).transpose()
     };
     let confirmed = at(reader.byte()?)?;
-    let endpoints = list(reader, BeaconReport::MOST_ENDPOINTS, |reader| {
+    let endpoints = read_list(reader, BeaconReport::MOST_ENDPOINTS, |reader| {
         let [flags, role, condition, place] = reader.array()?;
         let role = [Role::Main, Role::Fallback].into_iter().find(|known| role_number(*known) == role);
         let condition = Condition::ALL.into_iter().find(|known| condition_number(*known) == condition);
-        let (consensus, execution) = (ClientCode::new(reader.array()?), ClientCode::new(reader.array()?));
+        let consensus = ClientCode::new(reader.array()?);
+        let execution = ClientCode::new(reader.array()?);
         Ok(EndpointReport {
             role: role.unwrap_or(Role::Spare),
             clients: Clients { consensus, execution },
@@ -70,11 +72,12 @@ pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
         })
     })?;
     reader.skip_extension()?;
-    let (quorum, two_clients) = ((quorum > 0).then_some(quorum), flags & TWO_CLIENTS != 0);
+    let quorum = if quorum > 0 { Some(quorum) } else { None };
+    let two_clients = flags & TWO_CLIENTS != 0;
     Ok(BeaconReport { endpoints, confirmed, head_slot, quorum, two_clients })
 }
 
-fn list<T>(
+fn read_list<T>(
     reader: &mut Reader<'_>,
     limit: usize,
     entry: impl Fn(&mut Reader<'_>) -> Result<T, Reject>,
@@ -85,7 +88,7 @@ fn list<T>(
     }
 }
 
-fn checkpoint(reader: &mut Reader<'_>) -> Result<Checkpoint, Reject> {
+fn read_checkpoint(reader: &mut Reader<'_>) -> Result<Checkpoint, Reject> {
     Ok(Checkpoint { epoch: Epoch(reader.number()?), root: Root(reader.array()?) })
 }
 

@@ -51,14 +51,17 @@ impl Codec {
     /// # Errors
     /// The bundle cannot be read, is empty, has too many entries, or is for an unknown duty.
     pub fn bundle(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
-        let (share, preset) = (self.shares.share_of(from)?, self.spec.preset);
+        let share = self.shares.share_of(from)?;
+        let preset = self.spec.preset;
         let reader = &mut Reader::new("bundle", bytes);
         let kind = signed_kind(reader.byte()?.into())?;
         let mut decoded = DecodedPartials::new(Duty::new(Slot(reader.number()?), kind));
         let mut room = MAX_ENTRIES;
         loop {
-            let (object, header) = (reader.sized()?, reader.count()?);
-            let (count, has_full_ids) = (header / 2, header % 2 == 1);
+            let object = reader.sized()?;
+            let header = reader.count()?;
+            let count = header / 2;
+            let has_full_ids = header % 2 == 1;
             if count == 0 {
                 return Err(Reject::EmptySet);
             }
@@ -93,7 +96,9 @@ impl Codec {
     fn validator(&self, short_id: &[u8]) -> Option<GroupKey> {
         let first = self.validators.partition_point(|key| key.0.0[..SHORT_ID] < *short_id);
         let mut matching = self.validators[first..].iter().take_while(|key| key.0.0.starts_with(short_id));
-        matching.next().copied().filter(|_| matching.next().is_none())
+        let key = *matching.next()?;
+        let is_ambiguous = matching.next().is_some();
+        if is_ambiguous { None } else { Some(key) }
     }
 }
 

@@ -37,8 +37,10 @@ pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
     let mut out = vec![VOTE];
     put_sized(&message.wire, &mut out);
     put_number(message.justification.len() as u64, &mut out);
-    message.justification.iter().for_each(|entry| put_sized(&entry.wire, &mut out));
-    if let Some(value) = values.iter().find(|value| sends_value && message.value == Some(value.hash)) {
+    for entry in &message.justification {
+        put_sized(&entry.wire, &mut out);
+    }
+    if sends_value && let Some(value) = values.iter().find(|value| message.value == Some(value.hash)) {
         out.extend_from_slice(&value.bytes);
     }
     out
@@ -65,7 +67,9 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
             out.push(SLASHED);
             let named = validators.iter().take(MOST_REPORTED_SLASHINGS);
             put_number(named.len() as u64, &mut out);
-            named.for_each(|validator| put_number(validator.0, &mut out));
+            for validator in named {
+                put_number(validator.0, &mut out);
+            }
         }
         PeerMessage::Skip { duty, round } => {
             out.push(SKIP);
@@ -120,7 +124,9 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
     put_optional(status.votes_from.map(|slot| slot.0), out);
     let failed = status.failed.iter().take(PeerStatus::MOST_FAILED);
     put_number(failed.len() as u64, out);
-    failed.for_each(|duty| put_duty(*duty, out));
+    for duty in failed {
+        put_duty(*duty, out);
+    }
 }
 
 impl Codec {
@@ -134,7 +140,8 @@ impl Codec {
         if reader.byte()? != VOTE {
             return Err(reader.malformed());
         }
-        let (signed, count) = (reader.sized()?, reader.count()?);
+        let signed = reader.sized()?;
+        let count = reader.count()?;
         limits::counts(self.peers.len(), count, 0)?;
         let justification = (0..count).map(|_| reader.sized()).collect::<Result<Vec<_>, _>>()?;
         let (duty, message) = self.justified(signed, &justification)?;
@@ -153,13 +160,16 @@ impl Codec {
         limits::size(bytes.len())?;
         let reader = &mut Reader::new("message of the fast protocol", bytes);
         let message = match reader.byte()? {
-            STATUS => PeerMessage::Status(status(reader)?),
+            STATUS => PeerMessage::Status(read_status(reader)?),
             BEACON_NODES => PeerMessage::BeaconNodes(report(reader)?),
-            SLASHED => slashed(reader)?,
-            SKIP => PeerMessage::Skip { duty: duty(reader)?, round: round(reader)? },
-            VALUE_REQUEST => PeerMessage::ValueRequest { duty: duty(reader)?, hash: Hash(reader.array()?) },
+            SLASHED => read_slashed(reader)?,
+            SKIP => PeerMessage::Skip { duty: read_duty(reader)?, round: read_round(reader)? },
+            VALUE_REQUEST => {
+                PeerMessage::ValueRequest { duty: read_duty(reader)?, hash: Hash(reader.array()?) }
+            }
             VALUE => {
-                let (duty, hash) = (duty(reader)?, Hash(reader.array()?));
+                let duty = read_duty(reader)?;
+                let hash = Hash(reader.array()?);
                 PeerMessage::Value { duty, value: self.value_of(duty, hash, reader.rest())? }
             }
             PAYLOAD => {
@@ -184,7 +194,8 @@ impl Codec {
             },
             other => return Err(Reject::FrameType(other)),
         };
-        reader.end().map(|()| message)
+        reader.end()?;
+        Ok(message)
     }
 
     fn value_of(&self, duty: Duty, claimed: Hash, bytes: &[u8]) -> Result<Value, Reject> {
@@ -193,18 +204,18 @@ impl Codec {
     }
 }
 
-fn duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
+fn read_duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
     let kind = duty_kind(reader.byte()?.into())?;
     Ok(Duty::new(Slot(reader.number()?), kind))
 }
 
 /// A round that a signed message can name, too.
-fn round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
+fn read_round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
     let round = reader.number()?.cast_signed();
     u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
 }
 
-fn slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
+fn read_slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
     let count = reader.count()?;
     if count > MOST_REPORTED_SLASHINGS {
         return Err(Reject::TooManyEntries { limit: MOST_REPORTED_SLASHINGS });
@@ -216,18 +227,23 @@ fn slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
 }
 
 /// Ignores the flags, kinds of duty and further fields of later versions. If it refused them, such a peer would count as old.
-fn status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
+fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
     let time = |reader: &mut Reader<'_>| reader.array().map(|bytes| Time(i64::from_le_bytes(bytes)));
-    let (flags, sent_at) = (reader.byte()?, time(reader)?);
-    let echo = (flags & HAS_ECHO != 0).then(|| time(reader)).transpose()?;
-    let (votes_from, count) = (reader.optional()?.map(Slot), reader.count()?);
+    let flags = reader.byte()?;
+    let sent_at = time(reader)?;
+    let echo = if flags & HAS_ECHO != 0 { Some(time(reader)?) } else { None };
+    let votes_from = reader.optional()?.map(Slot);
+    let count = reader.count()?;
     if count > PeerStatus::MOST_FAILED {
         return Err(Reject::TooManyEntries { limit: PeerStatus::MOST_FAILED });
     }
     let mut failed = Vec::new();
     for _ in 0..count {
-        let (kind, slot) = (DutyKind::from_number(reader.byte()?.into()), Slot(reader.number()?));
-        failed.extend(kind.map(|kind| Duty::new(slot, kind)));
+        let kind = DutyKind::from_number(reader.byte()?.into());
+        let slot = Slot(reader.number()?);
+        if let Some(kind) = kind {
+            failed.push(Duty::new(slot, kind));
+        }
     }
     reader.skip_extension()?;
     Ok(PeerStatus {

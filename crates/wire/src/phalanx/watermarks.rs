@@ -60,8 +60,10 @@ pub fn decode_watermark_reply(bytes: &[u8]) -> Result<WatermarkReply, Reject> {
         proto::WatermarkReply::decode(bytes)?;
     let marks = marks.iter().map(decode_mark).collect::<Result<Watermarks, Reject>>()?;
     let duplicate = duplicate.as_ref().map(decode_instance).transpose()?;
-    let (since, linked_since) = (since_ns.map(Time), linked_since_ns.map(Time));
-    Ok(WatermarkReply { at: Time(at_ns), seen: tells.then_some(marks), since, linked_since, duplicate })
+    let since = since_ns.map(Time);
+    let linked_since = linked_since_ns.map(Time);
+    let seen = if tells { Some(marks) } else { None };
+    Ok(WatermarkReply { at: Time(at_ns), seen, since, linked_since, duplicate })
 }
 
 fn encode_instance(instance: InstanceId) -> proto::Instance {

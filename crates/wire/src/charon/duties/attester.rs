@@ -92,7 +92,7 @@ fn header(bytes: &[u8]) -> Option<(u64, Option<ValidatorIndex>, &[u8])> {
         return Some((version, Some(ValidatorIndex(u64::from_le_bytes(*validator))), attestation));
     }
     let (offset, attestation) = rest.split_first_chunk()?;
-    (u32::from_le_bytes(*offset) == WITHOUT_VALIDATOR).then_some((version, None, attestation))
+    if u32::from_le_bytes(*offset) == WITHOUT_VALIDATOR { Some((version, None, attestation)) } else { None }
 }
 
 /// Data, signature and committee bits. The list of attesters is ignored, because the header names the only one.

@@ -85,7 +85,8 @@ fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     let (root, rest) = bytes.split_first_chunk()?;
     let (fee_recipient, rest) = rest.split_first_chunk()?;
     let (is_empty, rest) = rest.split_first().filter(|(flag, _)| **flag <= 1)?;
-    let (root, fee_recipient) = (Root(*root), Address(*fee_recipient));
+    let root = Root(*root);
+    let fee_recipient = Address(*fee_recipient);
     Some((EnvelopeSummary { root, fee_recipient, is_empty: *is_empty == 1 }, rest))
 }
 

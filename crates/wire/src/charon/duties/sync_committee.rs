@@ -70,7 +70,7 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Vec<SyncCommi
     let contributions = if let Ok(single) = SyncCommitteeContribution::from_ssz(preset, bytes) {
         vec![single]
     } else if let Some(array) = json::array(bytes) {
-        several(preset, array)?
+        decode_contribution_list(preset, array)?
     } else if let Some(object) = json::text(bytes) {
         vec![SyncCommitteeContribution::from_json(preset, object)?]
     } else {
@@ -82,7 +82,7 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Vec<SyncCommi
     Ok(contributions)
 }
 
-fn several(preset: Preset, array: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
+fn decode_contribution_list(preset: Preset, array: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
     if array.len() > MAX_ARRAY {
         return Err(Reject::Contributions);
     }
