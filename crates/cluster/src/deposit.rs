@@ -61,7 +61,8 @@ impl Balance {
             true => actual - actual % GWEI_PER_ETH,
             false => effective,
         };
-        let (mut actual, mut highest_short) = (self.actual, self.effective);
+        let mut actual = self.actual;
+        let mut highest_short = self.effective;
         for amount in deposits {
             let effective = updated(self.effective, actual);
             if effective < FULL_DEPOSIT {
@@ -107,8 +108,10 @@ pub fn withdrawal_credentials(address: Address, compounding: bool) -> Hash32 {
 
 /// The execution address in withdrawal credentials, if they are of a kind that has one.
 pub fn withdrawal_address(credentials: &Hash32) -> Option<Address> {
-    let address = credentials.0.last_chunk().copied().map(Address);
-    address.filter(|_| matches!(credentials.0[0], 0x01 | 0x02))
+    if !matches!(credentials.0[0], 0x01 | 0x02) {
+        return None;
+    }
+    credentials.0.last_chunk().copied().map(Address)
 }
 
 /// The name of the file with the deposits of this amount.
@@ -116,7 +119,8 @@ pub fn file_name(gwei: u64) -> String {
     if gwei == FULL_DEPOSIT {
         return "deposit-data.json".to_owned();
     }
-    let (whole, rest) = (gwei / GWEI_PER_ETH, gwei % GWEI_PER_ETH);
+    let whole = gwei / GWEI_PER_ETH;
+    let rest = gwei % GWEI_PER_ETH;
     let fraction = format!("{rest:09}");
     match fraction.trim_end_matches('0') {
         "" => format!("deposit-data-{whole}eth.json"),

@@ -162,7 +162,9 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     let mut unpaid = Vec::new();
     for (position, standing) in agreed_standings(lock, observations)?.into_iter().enumerate() {
         let key = lock.validators[position].group_key;
-        advice.dropped.extend(standing.has_dropped.then_some(key));
+        if standing.has_dropped {
+            advice.dropped.push(key);
+        }
         let other = standing.credentials.filter(|credentials| !lock.is_withdrawal(position, credentials));
         advice.other_credentials.extend(other.map(|credentials| (key, credentials)));
         match standing.funds {
@@ -239,7 +241,7 @@ fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Ob
         let validator = &lock.validators[position];
         let is_exempt =
             validator.deposits.is_empty() && matches!(standing.funds, Funds::Enough | Funds::Queued);
-        (!is_exempt).then_some((validator.group_key, credentials))
+        if is_exempt { None } else { Some((validator.group_key, credentials)) }
     });
     let foreign: BTreeMap<GroupKey, Hash32> = foreign.collect();
     if foreign.is_empty() { Ok(()) } else { Err(Obstacle::ForeignCredentials(foreign)) }

@@ -113,7 +113,8 @@ fn without_value(message: &str) -> Cow<'_, str> {
     const ENDS: &str = "\", expected ";
     match (message.find(BEGINS), message.rfind(ENDS)) {
         (Some(begin), Some(end)) if begin < end => {
-            let (kind, expected) = (&message[..begin + BEGINS.len() - 2], &message[end + 1..]);
+            let kind = &message[..begin + BEGINS.len() - 2];
+            let expected = &message[end + 1..];
             format!("{kind}{expected}").into()
         }
         _ => message.into(),

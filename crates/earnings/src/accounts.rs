@@ -117,7 +117,9 @@ impl Lost {
         self.missing.retain(|operator| other.missing.contains(operator));
         self.slot = self.slot.min(other.slot);
         self.count += other.count;
-        self.validator = self.validator.filter(|_| self.validator == other.validator);
+        if self.validator != other.validator {
+            self.validator = None;
+        }
         self.gwei = self.gwei.saturating_add(other.gwei);
     }
 }
@@ -186,7 +188,9 @@ struct Entry<'a> {
 
 impl Clerk<'_> {
     fn attestations(&mut self, spec: &Spec) {
-        let (payments, seen, validators) = (self.payments, self.seen, self.validators);
+        let payments = self.payments;
+        let seen = self.seen;
+        let validators = self.validators;
         let epoch = Epoch(payments.epoch.0.saturating_sub(1));
         let duties = seen
             .duties
@@ -205,7 +209,8 @@ impl Clerk<'_> {
             let validator = &validators[&index];
             let ideal = rates.ideal(paid, balance(validator));
             // While the chain does not finalize, a correct attestation gets nothing, and only the others get a penalty.
-            let (has_source, has_target) = (paid.source >= 0, paid.target >= 0);
+            let has_source = paid.source >= 0;
+            let has_target = paid.target >= 0;
             let totals = Totals {
                 earned_gwei: paid.head + paid.target + paid.source - paid.inactivity.abs(),
                 possible_gwei: ideal.head + ideal.target + ideal.source,
@@ -228,7 +233,9 @@ impl Clerk<'_> {
     }
 
     fn sync_messages(&mut self) {
-        let (payments, seen, validators) = (self.payments, self.seen, self.validators);
+        let payments = self.payments;
+        let seen = self.seen;
+        let validators = self.validators;
         self.accounts.is_complete &= payments.sync_members.is_some();
         for (slot, block) in &payments.blocks {
             // A block includes the messages of the slot before.
@@ -260,7 +267,9 @@ impl Clerk<'_> {
     }
 
     fn blocks(&mut self) {
-        let (payments, seen, validators) = (self.payments, self.seen, self.validators);
+        let payments = self.payments;
+        let seen = self.seen;
+        let validators = self.validators;
         let proposed = payments.blocks.iter().map(|(slot, block)| (*slot, block.proposer));
         for (slot, index) in proposed.chain(payments.missed_blocks(validators)) {
             let Some(validator) = validators.get(&index) else { continue };
@@ -274,16 +283,19 @@ impl Clerk<'_> {
                     Totals { earned_gwei: gwei, possible_gwei: gwei, block_gwei: gwei, blocks: 1, ..totals };
                 proposal.consensus_gwei = block.reward;
                 if let Some((gwei, is_estimated)) = seen.and_then(execution_reward) {
-                    (proposal.execution_gwei, proposal.is_execution_estimated) = (Some(gwei), is_estimated);
-                    match is_estimated {
-                        true => totals.execution_estimated_gwei = gwei,
-                        false => totals.execution_reported_gwei = gwei,
+                    proposal.execution_gwei = Some(gwei);
+                    proposal.is_execution_estimated = is_estimated;
+                    if is_estimated {
+                        totals.execution_estimated_gwei = gwei;
+                    } else {
+                        totals.execution_reported_gwei = gwei;
                     }
                 }
             } else {
                 let like = payments.block_like(slot).and_then(|slot| payments.blocks[&slot].reward);
-                (totals.possible_gwei, totals.missed_blocks, proposal.is_missed) =
-                    (like.unwrap_or(0), 1, true);
+                totals.possible_gwei = like.unwrap_or(0);
+                totals.missed_blocks = 1;
+                proposal.is_missed = true;
             }
             self.accounts.proposals.push(proposal);
             self.enter(Entry { duty: PaidDuty::Block, validator, slot, seen, symptom: ORPHANED, totals });

@@ -43,7 +43,8 @@ impl FromStr for Date {
 
     /// Dates sort as their texts do, so a binary search finds the day, and no second calendar is needed.
     fn from_str(text: &str) -> Result<Date, &'static str> {
-        let (mut low, mut high) = (0, LAST_DAY);
+        let mut low = 0;
+        let mut high = LAST_DAY;
         while low < high {
             let middle = low.midpoint(high);
             match Date(middle).to_string().as_str() < text {

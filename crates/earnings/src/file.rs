@@ -257,8 +257,8 @@ impl HistoryFile {
     /// Stores the check of a block, in place of an earlier one for its slot.
     pub fn store_fee(&self, block: Root, fee: &Fee) -> Result<(), FileError> {
         let json = serde_json::to_string(fee).expect("numbers and texts are representable in JSON");
-        let (epoch, is_known) =
-            (fee.slot / self.calendar.slots_per_epoch, fee.outcome != FeeOutcome::Unknown);
+        let epoch = fee.slot / self.calendar.slots_per_epoch;
+        let is_known = fee.outcome != FeeOutcome::Unknown;
         let row = params![signed(fee.slot), signed(epoch), block.0, is_known, json];
         self.write(|file| {
             Ok(file.execute("INSERT OR REPLACE INTO fees VALUES (?, ?, ?, ?, ?)", row).map(drop)?)
@@ -294,7 +294,8 @@ impl HistoryFile {
     }
 
     pub(super) fn store_in(&self, file: &Connection, accounts: &Accounts) -> Result<(), FileError> {
-        let (epoch, day) = (signed(accounts.epoch.0), self.calendar.day_of(accounts.epoch.0));
+        let epoch = signed(accounts.epoch.0);
+        let day = self.calendar.day_of(accounts.epoch.0);
         self.remove(file, accounts.epoch)?;
         if file.prepare_cached("SELECT 1 FROM epochs WHERE epoch = ?")?.exists([epoch])? {
             return Ok(());
@@ -302,7 +303,8 @@ impl HistoryFile {
         if !file.prepare_cached("SELECT 1 FROM days WHERE day >= ?")?.exists([day.0])? {
             self.forget_before(file, day.back(KEPT_DAYS))?;
         }
-        let (mut added, mut sum) = (Vec::new(), Totals::default());
+        let mut added = Vec::new();
+        let mut sum = Totals::default();
         let mut validator = file.prepare_cached(
             "INSERT INTO validators VALUES (NULL, ?, ?) ON CONFLICT DO UPDATE SET chain_index = excluded.chain_index RETURNING id",
         )?;

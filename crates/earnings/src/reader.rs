@@ -57,11 +57,16 @@ impl Reader {
     /// All that is known from the first to the last of these days.
     pub fn report(&self, first: Date, last: Date) -> Result<Report, FileError> {
         let _one_moment = self.file.unchecked_transaction()?;
-        let (days, epochs) = (self.days(first, last)?, self.calendar.epochs_of(first, last));
+        let days = self.days(first, last)?;
+        let epochs = self.calendar.epochs_of(first, last);
         let latest = "SELECT max(epoch) FROM epochs WHERE epoch >= ? AND epoch < ?";
+        let history_begins = if self.due.start > epochs.start {
+            Some(self.calendar.time_of_epoch(self.due.start))
+        } else {
+            None
+        };
         Ok(Report {
-            history_begins: (self.due.start > epochs.start)
-                .then(|| self.calendar.time_of_epoch(self.due.start)),
+            history_begins,
             last_epoch: self.file.query_row(latest, bounds(&epochs), |row| optional(row, 0))?,
             total: Period::of(&days),
             days,
@@ -76,7 +81,8 @@ impl Reader {
 
     /// What a running node shows.
     pub fn summary(&self) -> Result<Summary, FileError> {
-        let (today, calendar) = (self.today, self.calendar);
+        let today = self.today;
+        let calendar = self.calendar;
         let days = self.days(today.back(KEPT_DAYS), today)?;
         let last = |count: u32| {
             Period::of(&days[days.partition_point(|day| day.time < today.back(count - 1).time())..])
@@ -122,7 +128,8 @@ impl Reader {
         if self.due.is_empty() {
             return Ok(days);
         }
-        let (begun, reached) = (self.calendar.day_of(self.due.start), self.calendar.day_of(self.due.end - 1));
+        let begun = self.calendar.day_of(self.due.start);
+        let reached = self.calendar.day_of(self.due.end - 1);
         for date in (first.max(begun).0..=last.min(reached.max(self.today)).0).map(Date) {
             let totals = self.rows(
                 "SELECT * FROM days WHERE day = ? AND validator = ?",
@@ -160,7 +167,8 @@ impl Reader {
 
     fn gaps(&self, due: Range<u64>) -> Rows<Gap> {
         let query = "SELECT epoch FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ? ORDER BY epoch";
-        let (mut gaps, mut next) = (Vec::new(), due.start);
+        let mut gaps = Vec::new();
+        let mut next = due.start;
         for known in self.rows(query, bounds(&due), |row| number(row, 0))?.into_iter().chain([due.end]) {
             if known > next {
                 gaps.push(Gap { epoch: next, time: self.calendar.time_of_epoch(next), epochs: known - next });
@@ -237,7 +245,8 @@ impl Reader {
             };
             let missing =
                 row.get::<_, String>(7)?.split(' ').filter_map(|id| names.get(id).cloned()).collect();
-            let (count, validator) = (number(row, 3)?, optional(row, 4)?);
+            let count = number(row, 3)?;
+            let validator = optional(row, 4)?;
             Ok(Loss {
                 slot,
                 time,

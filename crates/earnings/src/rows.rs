@@ -119,7 +119,8 @@ fn fill(draft: &Path, rows: impl BufRead) -> Result<(), FileError> {
     let mut file = connect(draft)?;
     let transaction = file.transaction()?;
     create_tables(&transaction)?;
-    let (mut rows, mut line) = (rows.take(ALL_BYTES), String::new());
+    let mut rows = rows.take(ALL_BYTES);
+    let mut line = String::new();
     loop {
         line.clear();
         rows.by_ref().take(LINE_BYTES).read_line(&mut line)?;

@@ -53,7 +53,8 @@ impl<'a> Transaction<'a> {
         skip(fields, after_tip)?;
         let gas_limit = u128::decode(fields).ok()?;
         let to = Header::decode_bytes(fields, false).ok()?.try_into().ok().map(Address);
-        let (value, input) = (u128::decode(fields).ok()?, Header::decode_bytes(fields, false).ok()?);
+        let value = u128::decode(fields).ok()?;
+        let input = Header::decode_bytes(fields, false).ok()?;
         Some(Transaction { to, value, input, gas_limit, tip })
     }
 

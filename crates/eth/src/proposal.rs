@@ -296,7 +296,10 @@ impl Proposal {
 
     /// The payload that the proposer has to sign too: of a full block since Gloas.
     pub fn own_payload(&self) -> Option<OwnPayload> {
-        self.parts.own_payload_root.filter(|_| self.has_envelope()).map(|root| OwnPayload::of(self, root))
+        if !self.has_envelope() {
+            return None;
+        }
+        self.parts.own_payload_root.map(|root| OwnPayload::of(self, root))
     }
 
     /// Root of that payload's envelope, the object that is signed. It is also known if another node holds the payload.
@@ -320,7 +323,10 @@ impl Proposal {
     pub fn recognise_signed(&self, ssz: &[u8]) -> Option<SignedProposal> {
         let proposal = self.clone().without_payload();
         let (unsigned, signature) = envelope::open(proposal.form.blinded, ssz).ok()?;
-        (*unsigned == *proposal.ssz).then_some(SignedProposal { proposal, signature })
+        if *unsigned != *proposal.ssz {
+            return None;
+        }
+        Some(SignedProposal { proposal, signature })
     }
 
     /// What the proposer's signature is published with: since Gloas the block without the payload beside it. Of a block whose payload a

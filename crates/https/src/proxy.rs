@@ -62,9 +62,9 @@ pub fn connection_failure(error: &reqwest::Error) -> String {
     };
     let may_matter = error.is_connect() && !error.url().is_some_and(is_loopback);
     let cause = crate::innermost(error);
-    match describe().filter(|_| may_matter) {
-        Some(proxy) => format!("{cause}; {proxy}"),
-        None => cause,
+    match describe() {
+        Some(proxy) if may_matter => format!("{cause}; {proxy}"),
+        _ => cause,
     }
 }
 

@@ -55,7 +55,8 @@ pub enum Role {
 impl Config {
     /// The peer that proposes in `round`.
     pub fn leader(&self, round: Round) -> PeerIndex {
-        let (peers, LeaderOrder::Rotating { offset }) = (self.peers as u64, self.leaders);
+        let peers = self.peers as u64;
+        let LeaderOrder::Rotating { offset } = self.leaders;
         PeerIndex(((offset % peers + round.number() % peers) % peers) as u8)
     }
 

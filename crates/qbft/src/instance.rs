@@ -159,12 +159,13 @@ impl Instance {
     ///
     /// Every step can change this time. After a step it is later than that step's `now`.
     pub fn deadline(&self) -> Option<Time> {
-        (self.started && !self.decided && self.config.role == Role::Voter).then(|| {
-            match self.has_slow_timer {
-                true => self.config.slow_deadline(self.round),
-                false => self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()),
-            }
-        })
+        if !self.started || self.decided || self.config.role != Role::Voter {
+            return None;
+        }
+        if self.has_slow_timer {
+            return Some(self.config.slow_deadline(self.round));
+        }
+        Some(self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
     }
 
     /// Whether [`Input::SlowTimer`] has made the timer slow.

@@ -168,7 +168,8 @@ impl InputCopy {
                 let mut marks = Vec::with_capacity(MARK * set.partials.len());
                 for partial in set.partials.values_mut() {
                     marks.extend(mark(&partial.signature));
-                    (partial.share, partial.signature) = (FIRST_SHARE, SignatureBytes::ZERO);
+                    partial.share = FIRST_SHARE;
+                    partial.signature = SignatureBytes::ZERO;
                 }
                 let set = Bytes(codec.encode_partials(&set));
                 Line::Partials { from: from.0, set, marks: Some(Bytes(marks)) }

@@ -296,7 +296,8 @@ impl Line {
                 }
                 let share = from.checked_add(1).and_then(ShareIndex::new).ok_or("there is no such peer")?;
                 for (partial, mark) in set.partials.values_mut().zip(marks) {
-                    (partial.share, partial.signature) = (share, marked(*mark));
+                    partial.share = share;
+                    partial.signature = marked(*mark);
                 }
                 Input::Partials { from: PeerIndex(from), set }
             }

@@ -39,7 +39,8 @@ impl Lines {
     /// The file cannot be opened.
     pub fn open(path: &Path) -> io::Result<Lines> {
         let file = File::open(path)?;
-        let (read, text) = (Vec::new(), Text::default());
+        let read = Vec::new();
+        let text = Text::default();
         Ok(Lines { file, read, used: 0, unpacker: Unpacker::Unknown, has_more: false, text })
     }
 
@@ -125,7 +126,8 @@ impl Text {
         };
         let end = self.searched + length;
         let line = self.bytes[self.begin..end].to_vec();
-        (self.begin, self.searched) = (end + 1, end + 1);
+        self.begin = end + 1;
+        self.searched = end + 1;
         Some(line)
     }
 }

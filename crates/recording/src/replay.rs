@@ -211,7 +211,8 @@ impl Actor {
     }
 
     fn step(&mut self, entry: Entry, show: &mut impl FnMut(&Step<'_>)) -> Result<(), String> {
-        let (at, lost) = (Time(entry.at), entry.lost);
+        let at = Time(entry.at);
+        let lost = entry.lost;
         let input = match entry.input.input(self.spec.preset, &self.codec)? {
             Recorded::Input(input) => input,
             Recorded::Permit(duty, granted) => {
@@ -219,9 +220,10 @@ impl Actor {
                 Input::Permitted { duty, permit: permit(request, &granted, &self.spec) }
             }
         };
-        let source = source_of(&input).filter(|_| self.has_several_beacon_nodes);
+        let source = if self.has_several_beacon_nodes { source_of(&input) } else { None };
         let shown = shown(&input) + &source.map(|id| format!(" (beacon node {})", id.0)).unwrap_or_default();
-        let (is_repeated, is_tick) = (self.repeats_status(&input, &shown), matches!(input, Input::Tick));
+        let is_repeated = self.repeats_status(&input, &shown);
+        let is_tick = matches!(input, Input::Tick);
         let mut outputs = Vec::new();
         self.engine.step(at, input, &mut outputs);
         for output in &outputs {

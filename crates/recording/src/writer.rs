@@ -200,7 +200,8 @@ impl Writer {
     }
 
     fn run(mut self, mut messages: mpsc::Receiver<Message>) {
-        let (mut is_warned, mut latest) = (false, Time(0));
+        let mut is_warned = false;
+        let mut latest = Time(0);
         while let Some(message) = next(&mut messages) {
             let written = match message {
                 Message::Flush => self.flush(),

@@ -264,7 +264,8 @@ impl ExitStore {
 /// # Errors
 /// An old file cannot be opened, or a new one cannot be written.
 pub fn copy_to_changed_cluster(old: &DataDirectory, new: &DataDirectory) -> Result<(), Error> {
-    let (old_exits, new_exits) = (ExitStore::complete(old), ExitStore::complete(new));
+    let old_exits = ExitStore::complete(old);
+    let new_exits = ExitStore::complete(new);
     ExitStore::partial(old).require_readable()?;
     old_exits.require_readable()?;
     // Copy the cancellations before the exits, so that a crash cannot revive a cancelled exit.

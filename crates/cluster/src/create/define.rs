@@ -92,7 +92,8 @@ impl DefinitionOptions {
         if !(1..=MAX_VALIDATORS).contains(&self.validators) {
             return Err(Error::NewValidatorCount(self.validators));
         }
-        let (found, nodes) = (self.wallets.len(), self.enrs.len());
+        let found = self.wallets.len();
+        let nodes = self.enrs.len();
         if found != 0 && found != nodes {
             return Err(Error::WalletCount { found, nodes });
         }

@@ -6,7 +6,9 @@ const SECONDS_PER_DAY: u64 = 86_400;
 pub(super) fn rfc3339(unix_seconds: u64) -> String {
     let (year, month, day) = date(unix_seconds / SECONDS_PER_DAY);
     let second = unix_seconds % SECONDS_PER_DAY;
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let hour = second / 3600;
+    let minute = second / 60 % 60;
+    let second = second % 60;
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 

@@ -259,7 +259,8 @@ fn put_signature(
     if !signatures.remainder().is_empty() {
         return Err(Error::Field { field, expected: "a multiple of 65 bytes" });
     }
-    let (start, count) = (walker.mark(), signatures.len());
+    let start = walker.mark();
+    let count = signatures.len();
     signatures.for_each(|one| walker.put_bytes(one));
     walker.merkleize_list(field, start, count, MAX_WALLET_SIGNATURES)
 }

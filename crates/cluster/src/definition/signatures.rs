@@ -59,9 +59,12 @@ impl Definition {
         if self.version < FormatVersion::V1_3 || !(operators_sign || creator_signs) {
             return Vec::new();
         }
-        let operators = self.operators.iter().enumerate().filter(|_| operators_sign);
-        let mut claims: Vec<_> =
-            operators.flat_map(|(position, it)| self.operator_claims(position, it)).collect();
+        let mut claims = Vec::new();
+        if operators_sign {
+            for (position, operator) in self.operators.iter().enumerate() {
+                claims.extend(self.operator_claims(position, operator));
+            }
+        }
         if self.version >= FormatVersion::V1_4 {
             claims.push(WalletClaim {
                 what: WalletSignature::Creator,
@@ -111,7 +114,8 @@ impl Definition {
         if self.unsigned() != copy.unsigned() {
             return Err(Error::OtherDefinition);
         }
-        let (own, theirs) = (self.wallet_claims(), copy.wallet_claims());
+        let own = self.wallet_claims();
+        let theirs = copy.wallet_claims();
         let is_better = |(own, theirs): &(&WalletClaim<'_>, &WalletClaim<'_>)| {
             let adds = own.signature.is_empty() && !theirs.signature.is_empty();
             adds || !own.is_by_key(network.chain_id) && theirs.is_by_key(network.chain_id)

@@ -83,8 +83,11 @@ impl TryFrom<DefinitionText> for Definition {
             fee_recipient_address: text.fee_recipient_address,
             withdrawal_address: text.withdrawal_address,
         };
-        let creator = text.creator.filter(|_| version >= V1_4);
-        let deposit_amounts = text.deposit_amounts.filter(|_| version >= V1_8);
+        let creator = if version >= V1_4 { text.creator } else { None };
+        let deposit_amounts = if version >= V1_8 { text.deposit_amounts } else { None };
+        let consensus_protocol = if version >= V1_9 { text.consensus_protocol } else { None };
+        let target_gas_limit = if version >= V1_10 { text.target_gas_limit } else { None };
+        let compounding = if version >= V1_10 { text.compounding } else { None };
         Ok(Definition {
             name: text.name.unwrap_or_default(),
             creator: creator.map(|creator| creator.read(encoding)).transpose()?.unwrap_or_default(),
@@ -98,9 +101,9 @@ impl TryFrom<DefinitionText> for Definition {
             dkg_algorithm: text.dkg_algorithm.unwrap_or_default(),
             fork_version: read_fork_version(&text.fork_version)?,
             deposit_amounts: read_all(deposit_amounts, |amount| Ok(amount.0))?,
-            consensus_protocol: text.consensus_protocol.filter(|_| version >= V1_9).unwrap_or_default(),
-            target_gas_limit: text.target_gas_limit.filter(|_| version >= V1_10).unwrap_or_default(),
-            compounding: text.compounding.filter(|_| version >= V1_10).unwrap_or_default(),
+            consensus_protocol: consensus_protocol.unwrap_or_default(),
+            target_gas_limit: target_gas_limit.unwrap_or_default(),
+            compounding: compounding.unwrap_or_default(),
             config_hash: encoding.read_root("config_hash", text.config_hash)?,
             definition_hash: encoding.read_root("definition_hash", text.definition_hash)?,
         })

@@ -66,7 +66,8 @@ impl Validator {
     }
 
     fn put_shares(&self, version: FormatVersion, walker: &mut HashWalker) -> Result<(), Error> {
-        let (start, count) = (walker.mark(), self.shares.len());
+        let start = walker.mark();
+        let count = self.shares.len();
         self.shares.iter().for_each(|share| walker.put_bytes(share.0.as_bytes()));
         let limit = if version < V1_3 { count } else { MAX_OPERATORS };
         walker.merkleize_list("public_shares", start, count, limit)

@@ -74,7 +74,7 @@ impl TryFrom<LockText> for Lock {
                 found: validators.len(),
             });
         }
-        let node_signatures = text.node_signatures.filter(|_| definition.version >= V1_7);
+        let node_signatures = if definition.version >= V1_7 { text.node_signatures } else { None };
         let read = |(position, validator): (usize, ValidatorText)| validator.read(position, &definition);
         Ok(Lock {
             validators: validators.into_iter().enumerate().map(read).collect::<Result<_, _>>()?,
@@ -110,10 +110,11 @@ impl ValidatorText {
         let version = definition.version;
         let shares = ByteEncoding::of(version);
         let addresses = definition.addresses_of(position);
-        let registration = self.builder_registration.filter(|_| version >= V1_7);
+        let registration = if version >= V1_7 { self.builder_registration } else { None };
         let deposits = match version {
             V1_6 | V1_7 => self.deposit_data.map(|only| vec![only]),
-            _ => self.partial_deposit_data.filter(|_| version >= V1_8),
+            _ if version >= V1_8 => self.partial_deposit_data,
+            _ => None,
         };
         Ok(Validator {
             group_key: read_key("distributed_public_key", self.distributed_public_key).map(GroupKey)?,
@@ -131,13 +132,13 @@ impl ValidatorText {
         let shares = ByteEncoding::of(version);
         let single = matches!(version, V1_6 | V1_7);
         let many = version >= V1_8 && !validator.deposits.is_empty();
-        let registration = validator.builder_registration.as_ref().filter(|_| version >= V1_7);
+        let registration = if version >= V1_7 { validator.builder_registration.as_ref() } else { None };
         ValidatorText {
             distributed_public_key: Some(validator.group_key.to_string()),
             public_shares: Some(
                 validator.shares.iter().map(|share| shares.write(share.0.as_bytes())).collect(),
             ),
-            deposit_data: validator.deposits.first().filter(|_| single).map(DepositText::from),
+            deposit_data: if single { validator.deposits.first().map(DepositText::from) } else { None },
             builder_registration: registration.map(RegistrationText::from),
             partial_deposit_data: many.then(|| validator.deposits.iter().map(DepositText::from).collect()),
         }

@@ -244,7 +244,7 @@ impl Lock {
 impl Validator {
     /// The keys that may occur only once in a lock. The share of a single operator is the validator's own key.
     pub(super) fn all_keys(&self) -> impl Iterator<Item = PublicKeyBytes> {
-        let group_key = (self.shares.len() != 1).then_some(self.group_key.0);
+        let group_key = if self.shares.len() == 1 { None } else { Some(self.group_key.0) };
         group_key.into_iter().chain(self.shares.iter().map(|share| share.0))
     }
 }

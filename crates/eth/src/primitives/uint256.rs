@@ -56,7 +56,10 @@ impl<'de> Deserialize<'de> for Uint256 {
 
 fn from_decimal(text: &str) -> Option<Uint256> {
     let plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let value = plain.then(|| U256::from_str_radix(text, 10).ok())??;
+    if !plain {
+        return None;
+    }
+    let value = U256::from_str_radix(text, 10).ok()?;
     Some(Uint256(value.to_le_bytes()))
 }
 

@@ -42,7 +42,8 @@ impl Proposal {
         if self.blinded() || !self.has_payload() || !self.blobs_fit() || self.parts.lacks_blobs {
             return None;
         }
-        let (preset, fork) = (self.preset(), self.fork());
+        let preset = self.preset();
+        let fork = self.fork();
         let blinded = match self.envelope_summary() {
             Some(summary) => Proposal::from_held_ssz(preset, fork, payload::block(&self.ssz), Some(summary)),
             None => {
@@ -91,7 +92,8 @@ impl Proposal {
     pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
         const FOUR_OFFSETS: usize = 16;
         let envelope = payload.envelope().to_ssz();
-        let (middle, end) = (FOUR_OFFSETS + self.ssz.len(), FOUR_OFFSETS + self.ssz.len() + envelope.len());
+        let middle = FOUR_OFFSETS + self.ssz.len();
+        let end = middle + envelope.len();
         let offsets =
             [FOUR_OFFSETS, middle, end, end].map(|offset| u32::try_from(offset).unwrap_or(u32::MAX));
         let mut ssz = Vec::with_capacity(end);
@@ -110,7 +112,8 @@ impl Proposal {
 
     /// The summary of the proposer's own payload envelope (Gloas), whether the envelope is here or held by a node.
     pub fn envelope_summary(&self) -> Option<EnvelopeSummary> {
-        let (fee_recipient, is_empty) = (self.fee_recipient(), self.is_payload_empty());
+        let fee_recipient = self.fee_recipient();
+        let is_empty = self.is_payload_empty();
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 

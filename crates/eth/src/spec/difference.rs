@@ -48,7 +48,8 @@ impl Spec {
     }
 
     fn require_same_constants(&self, told: &Spec) -> Result<(), Difference> {
-        let (ours, theirs) = (&self.genesis, &told.genesis);
+        let ours = &self.genesis;
+        let theirs = &told.genesis;
         same("genesis_fork_version", ours.genesis_fork_version, theirs.genesis_fork_version)?;
         same("genesis_validators_root", ours.genesis_validators_root, theirs.genesis_validators_root)?;
         same("genesis_time", ours.genesis_time, theirs.genesis_time)?;

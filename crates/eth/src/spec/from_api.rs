@@ -26,8 +26,8 @@ impl Spec {
         let forks = answer.forks()?;
         check_genesis(&forks, &genesis)?;
         check_order(&forks)?;
-        let (slot_duration_ms, slots_per_epoch) =
-            (answer.slot_duration_ms()?, answer.positive("SLOTS_PER_EPOCH")?);
+        let slot_duration_ms = answer.slot_duration_ms()?;
+        let slots_per_epoch = answer.positive("SLOTS_PER_EPOCH")?;
         if slot_duration_ms.saturating_mul(slots_per_epoch) > LONGEST_EPOCH_MS {
             return Err(malformed(
                 "SLOT_DURATION_MS",

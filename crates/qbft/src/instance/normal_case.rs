@@ -49,7 +49,10 @@ impl Instance {
     /// a proposal, because only its justification shows that no other value may have been decided.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
-        let Some(value) = self.own_vote.filter(|_| self.round == round) else {
+        if self.round != round {
+            return false;
+        }
+        let Some(value) = self.own_vote else {
             return false;
         };
         let is_due =

@@ -23,7 +23,9 @@ impl Instance {
 
     /// Algorithm 3:1–4, upon the timer: r ← r + 1; set the timer; broadcast ROUND_CHANGE.
     pub(super) fn upon_timeout(&mut self, out: &mut Vec<Output>) {
-        let (round, leader, missing) = (self.round, self.config.leader(self.round), self.missing());
+        let round = self.round;
+        let leader = self.config.leader(self.round);
+        let missing = self.missing();
         out.push(Output::RoundTimedOut { round, leader, missing });
         self.enter(round.next(), Cause::Timeout, out);
         self.broadcast_round_change(out);
@@ -33,9 +35,10 @@ impl Instance {
     /// r ← the smallest round among the highest of each; set the timer; broadcast ROUND_CHANGE.
     pub(super) fn upon_round_changes_of_others(&mut self, out: &mut Vec<Output>) -> bool {
         let rounds = || self.round_changes.latest_after(self.round).map(|message| message.round);
-        let Some(smallest) = rounds().min().filter(|_| rounds().count() > self.config.faults()) else {
+        let Some(smallest) = rounds().min() else { return false };
+        if rounds().count() <= self.config.faults() {
             return false;
-        };
+        }
         self.enter(smallest, Cause::RoundChanges, out);
         self.broadcast_round_change(out);
         true
