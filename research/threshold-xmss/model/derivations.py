@@ -11,8 +11,10 @@ from dataclasses import dataclass
 
 from keyed_blake3 import keyed_blake3
 
-PROTOCOL = b"phalanx threshold-xmss 1"
+PROTOCOL = b"phalanx threshold-xmss 2"
 OPERATORS = range(4)
+NEWCOMER = 3
+LEAVER = 4
 VALIDATOR = 5
 
 SHA3_PADDING = 6
@@ -35,6 +37,8 @@ MESSAGE_ADDRESS = 12
 VOTE = b"\0"
 RELEASE = b"\1"
 STOCK = b"\3"
+REMASK = b"\4"
+REPORT = b"\5"
 
 
 def little_endian(number: int, length: int) -> bytes:
@@ -79,9 +83,17 @@ class Generation:
     def channel_key(self, one: int, other: int) -> bytes:
         return self.secret("channel key", operator_set([one, other]))
 
+    def remask_key(self, one: int, other: int) -> bytes:
+        return self.secret("remask key", bytes(sorted([one, other])))
+
+    def report_key(self, sender: int, recipient: int) -> bytes:
+        return self.secret("report key", bytes([sender, recipient]))
+
 
 FIRST_ENTROPY = bytes([1] * 32)
 FIRST = Generation(FIRST_ENTROPY, derive(FIRST_ENTROPY, "first generation", bytes([len(OPERATORS)])))
+SECOND_ENTROPY = bytes([2] * 32)
+SECOND = Generation(SECOND_ENTROPY, derive(SECOND_ENTROPY, "next generation", FIRST.name, bytes([NEWCOMER])))
 PARAMETER = derive(FIRST.name, "public parameter", little_endian(VALIDATOR, 4), length=HASH_BYTES)
 SIZES = [HASH_BYTES, len(MESSAGE), CHAINS, DIGIT_BITS, ZERO_BITS, TARGET_SUM, HEIGHT]
 KEY = struct.pack(f"<B{len(SIZES)}H", SHA3_PADDING, *SIZES) + PARAMETER
@@ -184,11 +196,37 @@ def show_signature() -> None:
             show(f"{name} from {sender} to 0", envelope)
 
 
+def show_one_time_keys() -> None:
+    parties = [*OPERATORS, LEAVER]
+    for party in parties:
+        keys = [SECOND.remask_key(party, peer) for peer in parties if peer != party]
+        if party != NEWCOMER:
+            keys += [SECOND.report_key(party, recipient) for recipient in OPERATORS]
+        show(f"one-time keys of {party}", b"".join(keys))
+
+
+def show_handover() -> None:
+    old = mask_term(FIRST.seed(0))
+    new = mask_term(SECOND.seed(0))
+    pad = derive(SECOND.remask_key(NEWCOMER, LEAVER), "pad of halves", KEY + LEAF, bytes([0]), length=len(old))
+    contents = {1: xor(old, new), 2: xor(old, new), NEWCOMER: xor(new, pad), LEAVER: xor(old, pad)}
+    subject = REMASK + derive(SECOND.name, "chunk", KEY + LEAF)
+    for sender, content in contents.items():
+        show(f"remask from {sender} to 0", seal(SECOND.remask_key(sender, 0), SECOND, sender, 0, subject, content))
+    show("moved stored form", xor(chain_values(), masks(SECOND)))
+    floors = struct.pack("<3Q", 0, 0, INDEX + 1)
+    for sender in [*others(NEWCOMER), LEAVER]:
+        show(f"report from {sender} to 0", seal(SECOND.report_key(sender, 0), SECOND, sender, 0, REPORT, floors))
+
+
 def main() -> None:
     show_secrets("first", FIRST)
     show_leaf()
     show_pads()
     show_signature()
+    show_secrets("second", SECOND)
+    show_one_time_keys()
+    show_handover()
 
 
 if __name__ == "__main__":

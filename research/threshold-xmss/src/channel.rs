@@ -24,6 +24,12 @@ pub(crate) struct Keyring {
     pub(crate) keys: BTreeMap<usize, Secret>,
 }
 
+impl Keyring {
+    pub(crate) fn new(generation: [u8; 32], owner: usize) -> Keyring {
+        Keyring { generation, owner, keys: BTreeMap::new() }
+    }
+}
+
 /// What an envelope is about. The subject is authentic, but not secret.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
@@ -53,12 +59,12 @@ pub enum Subject {
         /// A hash of generation, key and leaves.
         chunk: [u8; 32],
     },
-    /// The content is the term that the recipient lacks of the XOR of old and new masks.
+    /// The content is the term that the recipient lacks of the XOR of old and new masks, or a padded half of that term.
     Remask {
         /// A hash of generation, key and leaves.
         chunk: [u8; 32],
     },
-    /// The sender has durably stopped voting with the former seeds. The content is the floors above all its votes.
+    /// A keeper of the former generation has durably retired. The content is the floors from which it cedes the leaves.
     Report,
 }
 
@@ -80,7 +86,7 @@ impl Subject {
 /// A message from one keeper to another about one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// The sender's index.
+    /// The sender's index. In a handover, the leaver has the index after the last operator's.
     pub sender: usize,
     /// The recipient's index.
     pub recipient: usize,

@@ -40,7 +40,7 @@ pub enum Error {
         /// The sender of the value and the sender of the differing hash. At least one of them is faulty.
         suspects: OperatorSet,
     },
-    /// A newcomer has reported floors, or an operator has reported floors beyond what the key's age allows.
+    /// An operator has reported floors beyond what the key's age allows.
     #[error("operator {sender} cannot have the floors that it reports")]
     ImpossibleReport {
         /// The operator's index.

@@ -1,8 +1,8 @@
-//! One operator's part in the signatures of one key, as a state machine.
+//! One operator's part in the signatures of one key in one generation, as a state machine.
 
+mod reports;
 mod session;
 mod step;
-mod switch;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,6 @@ use self::session::{Phase, Received, Session};
 pub use self::step::{Input, Output};
 use crate::channel::{Envelope, Subject};
 use crate::error::Error;
-use crate::ledger::Floors;
 use crate::ledger::{Age, Ledger, Refusal};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
@@ -31,10 +30,10 @@ pub struct Keeper {
     sessions: VecDeque<Session>,
     /// For each peer, its messages that belong to no session. Keeping them spares a slow keeper a third message delay.
     early: BTreeMap<usize, VecDeque<Received>>,
-    /// The sequence number of the write after which the keeper sends its report.
-    switch_write: Option<u64>,
-    /// The floors that peers have reported since the switch or the start.
-    reports: BTreeMap<usize, Floors>,
+    /// The sequence number of the write that holds the retirement, or 0 if the keeper has not retired since its start.
+    retirement_write: u64,
+    /// The reports that wait for that write.
+    unsent_reports: Vec<Envelope>,
 }
 
 impl Keeper {
@@ -43,7 +42,7 @@ impl Keeper {
     /// # Errors
     /// The ledger belongs to another generation than the secrets.
     pub fn new(secrets: Secrets, ledger: Ledger) -> Result<Keeper, Error> {
-        if ledger.generation != secrets.generation().id {
+        if ledger.generation != *secrets.generation() {
             return Err(Error::WrongGeneration);
         }
         Ok(Keeper {
@@ -53,8 +52,8 @@ impl Keeper {
             durable_write: 0,
             sessions: VecDeque::new(),
             early: BTreeMap::new(),
-            switch_write: None,
-            reports: BTreeMap::new(),
+            retirement_write: 0,
+            unsent_reports: Vec::new(),
         })
     }
 
@@ -64,12 +63,17 @@ impl Keeper {
             Input::Sign { index, message } => self.request(age, Leaf::bottom(index), message, out),
             Input::Certify(root) => self.certify(age, &root, out),
             Input::Receive(envelope) if envelope.subject == Subject::Report => {
-                self.receive_report(age, &envelope, out)
+                if let Err(error) = self.receive_report(age, &envelope, out) {
+                    out.push(Output::Ignored(error));
+                }
             }
             Input::Receive(envelope) => self.receive(&envelope, out),
             Input::Written(sequence) => self.written(sequence, out),
-            Input::Switch(next) => self.switch(next, out),
-            Input::RepeatReport => self.send_report(out),
+            Input::Retire(keys) => {
+                if let Err(error) = self.retire(&keys, out) {
+                    out.push(Output::Ignored(error));
+                }
+            }
         }
     }
 
@@ -120,10 +124,7 @@ impl Keeper {
             return;
         }
         self.durable_write = sequence;
-        if self.switch_write.is_some_and(|switch_write| switch_write <= sequence) {
-            self.switch_write = None;
-            self.send_report(out);
-        }
+        self.send_reports(out);
         for session in &mut self.sessions {
             session.advance(&self.secrets, &self.ledger.hasher, self.durable_write, out);
         }

@@ -1,7 +1,12 @@
 //! The ledger's rule for the leaves of one key: a keeper votes for at most one message at each leaf.
+//!
+//! New seeds give another randomizer even for the same message, so a leaf must also open in only one generation. A retired keeper
+//! reports floors above all its votes, and so *cedes* the leaves from there on. A keeper of the next generation votes only at a leaf
+//! that a quorum has ceded. That quorum shares an honest keeper with every quorum of old votes.
 
 use std::collections::BTreeMap;
 
+use crate::error::Error;
 use crate::scheme::{Hasher, Layer, Leaf, Scheme};
 use crate::secrets::{Generation, GenerationId};
 
@@ -41,7 +46,7 @@ pub enum Refusal {
     /// The keeper has voted for another message at this leaf.
     #[error("the leaf is bound to another message")]
     Bound,
-    /// The leaf may have been used, and its binding is no longer kept.
+    /// The leaf may have been used: its binding is no longer kept, or the former generation has not ceded it.
     #[error("the leaf is below the floor")]
     BelowFloor,
     /// The request would use trees faster than one in 90 days.
@@ -53,6 +58,9 @@ pub enum Refusal {
     /// An operator was replaced, and fewer than a quorum of keepers have reported their floors.
     #[error("the keeper waits for the floors of the former generation")]
     AwaitsReports,
+    /// The keeper has ceded its unused leaves to the next generation.
+    #[error("the keeper has retired")]
+    Retired,
 }
 
 /// The three kinds of leaves. Each has its own floor, because they are used at different paces.
@@ -96,6 +104,10 @@ impl Floors {
         self.0[kind as usize] = self.get(kind).max(floor);
     }
 
+    fn lower(&mut self, kind: Kind, floor: u64) {
+        self.0[kind as usize] = self.get(kind).min(floor);
+    }
+
     pub(crate) fn to_bytes(self) -> Vec<u8> {
         self.0.iter().flat_map(|floor| floor.to_le_bytes()).collect()
     }
@@ -108,7 +120,7 @@ impl Floors {
         floors
     }
 
-    /// Whether an honest keeper can have these floors at this age. A liar could otherwise report the key's last leaves, and end the key.
+    /// Whether an honest keeper can have these floors at this age.
     pub(crate) fn are_possible(&self, scheme: &Scheme, age: Age) -> bool {
         KINDS.iter().all(|kind| self.get(*kind) <= kind.ceiling(scheme, age))
     }
@@ -122,29 +134,36 @@ struct Binding {
     epoch: u64,
 }
 
-/// All that a keeper must remember of one key. A keeper that starts with an old ledger counts as one of the f faults.
+/// All that a keeper must remember of one key in one generation. Starting with an old ledger is one of that generation's f faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger {
     pub(crate) hasher: Hasher,
-    pub(crate) generation: GenerationId,
+    pub(crate) generation: Generation,
+    /// The floors above the bindings that this keeper has forgotten.
     floors: Floors,
     bindings: BTreeMap<Leaf, Binding>,
-    /// Whether the floors do not yet cover the votes of the former generation.
-    awaits_reports: bool,
-    /// The floors above this keeper's own votes in all former generations. A newcomer has none.
-    own_report: Option<Floors>,
+    /// Whether an earlier generation has made the key.
+    is_inherited: bool,
+    /// The lowest floors that each keeper of the former generation has reported.
+    reports: BTreeMap<usize, Floors>,
+    /// The generation for which this keeper has retired.
+    successor: Option<GenerationId>,
 }
 
 impl Ledger {
-    /// The ledger of an operator who has never voted with this key.
-    pub fn new(generation: &Generation, hasher: &Hasher) -> Ledger {
+    /// The ledger of an operator who has never voted with this key in this generation.
+    ///
+    /// Unless this generation has made the key for `validator`, the keeper waits for the former generation's reports.
+    pub fn new(generation: &Generation, hasher: &Hasher, validator: u32) -> Ledger {
+        let own_key = generation.new_key(*hasher.scheme(), validator);
         Ledger {
             hasher: hasher.clone(),
-            generation: generation.id,
+            generation: *generation,
             floors: Floors::default(),
             bindings: BTreeMap::new(),
-            awaits_reports: generation.replacement.is_some(),
-            own_report: None,
+            is_inherited: own_key.as_ref() != Ok(hasher),
+            reports: BTreeMap::new(),
+            successor: None,
         }
     }
 
@@ -155,9 +174,7 @@ impl Ledger {
         if !scheme.contains(leaf) || message.len() != self.hasher.signed_bytes(leaf) {
             return Err(Refusal::Malformed);
         }
-        if self.awaits_reports {
-            return Err(Refusal::AwaitsReports);
-        }
+        let inherited_floors = self.inherited_floors().ok_or(Refusal::AwaitsReports)?;
         // The ceiling holds for bottom leaves too. The floor would pass a binding in the last tree, and with it the whole key.
         if u64::from(leaf.index) >= kind.ceiling(&scheme, age) {
             return Err(match kind {
@@ -166,7 +183,7 @@ impl Ledger {
             });
         }
         self.pass_old_bindings(age);
-        if u64::from(leaf.index) < self.floors.get(kind) {
+        if u64::from(leaf.index) < self.floors.get(kind).max(inherited_floors.get(kind)) {
             return Err(Refusal::BelowFloor);
         }
         if let Some(binding) = self.bindings.get(&leaf) {
@@ -174,6 +191,9 @@ impl Ledger {
                 return Err(Refusal::Bound);
             }
             return Ok(());
+        }
+        if self.successor.is_some() {
+            return Err(Refusal::Retired);
         }
         if self.bindings.len() >= MAX_BINDINGS {
             return Err(Refusal::TooManyBindings);
@@ -195,34 +215,63 @@ impl Ledger {
         self.bindings.retain(|leaf, _| !is_duty(leaf) || u64::from(leaf.index) >= floor);
     }
 
-    /// Whether the keeper refuses to vote until a quorum has reported the floors of the former generation.
-    pub fn awaits_reports(&self) -> bool {
-        self.awaits_reports
+    /// Whether the leaf belongs to this generation, which has made the key or has been ceded the leaf by a quorum.
+    pub fn owns(&self, leaf: Leaf) -> bool {
+        let Some(floors) = self.inherited_floors() else { return false };
+        u64::from(leaf.index) >= floors.get(Kind::of(self.hasher.scheme(), leaf))
     }
 
-    pub(crate) fn own_report(&self) -> Option<Floors> {
-        self.own_report
-    }
-
-    /// Leaves the ledger's generation for good, so that the keeper reports to only one successor.
-    ///
-    /// New seeds give another randomizer even for the same message. So the floors pass every binding, also those of top leaves.
-    pub(crate) fn enter(&mut self, next: &Generation) {
-        for leaf in std::mem::take(&mut self.bindings).into_keys() {
-            self.floors.raise(Kind::of(self.hasher.scheme(), leaf), u64::from(leaf.index) + 1);
+    /// The lowest floors from which a quorum has ceded the leaves. A report that is too high counts no more than a missing one.
+    pub(crate) fn inherited_floors(&self) -> Option<Floors> {
+        let mut floors = Floors::default();
+        if !self.is_inherited {
+            return Some(floors);
         }
-        self.generation = next.id;
-        self.awaits_reports = true;
-        self.own_report = Some(self.floors);
+        for kind in KINDS {
+            let mut reported: Vec<u64> = self.reports.values().map(|report| report.get(kind)).collect();
+            reported.sort_unstable();
+            floors.raise(kind, *reported.get(self.generation.quorum() - 1)?);
+        }
+        Some(floors)
     }
 
-    /// Raises the floors to the highest of a quorum's reports, and lets the keeper vote again.
-    pub(crate) fn accept_reports<'a>(&mut self, reports: impl Iterator<Item = &'a Floors>) {
-        for report in reports {
-            for kind in KINDS {
-                self.floors.raise(kind, report.get(kind));
-            }
+    /// Each report of an honest keeper holds for ever, so the sender's lowest floors count, in whatever order its reports arrive.
+    pub(crate) fn add_report(&mut self, sender: usize, floors: Floors) {
+        let lowest = self.reports.entry(sender).or_insert(floors);
+        for kind in KINDS {
+            lowest.lower(kind, floors.get(kind));
         }
-        self.awaits_reports = false;
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.successor.is_some()
+    }
+
+    /// Stops binding leaves for good. A keeper has only one successor, because two would both use the ceded leaves.
+    pub(crate) fn retire(&mut self, successor: &Generation) -> Result<(), Error> {
+        if self.successor.is_some_and(|chosen| chosen != successor.id) {
+            return Err(Error::WrongGeneration);
+        }
+        self.successor = Some(successor.id);
+        Ok(())
+    }
+
+    /// The floors from which a retired keeper cedes the leaves. It can cede only what it has inherited and has not voted at.
+    pub(crate) fn report(&self) -> Option<Floors> {
+        if !self.is_retired() {
+            return None;
+        }
+        let mut floors = self.inherited_floors()?;
+        #[cfg(test)]
+        if crate::probe::is_planted(crate::probe::Bug::ForgottenInheritance) {
+            floors = Floors::default();
+        }
+        for kind in KINDS {
+            floors.raise(kind, self.floors.get(kind));
+        }
+        for leaf in self.bindings.keys() {
+            floors.raise(Kind::of(self.hasher.scheme(), *leaf), u64::from(leaf.index) + 1);
+        }
+        Some(floors)
     }
 }

@@ -13,7 +13,7 @@
 //! [`StoredLeaf`] is what the operators keep of a leaf.
 //! [`Keeper`] signs.
 //! [`Joint`] makes leaves without a dealer.
-//! [`Remask`] carries leaves over to new seeds.
+//! [`Successor`] describes the replacement of an operator.
 
 #![forbid(unsafe_code)]
 
@@ -21,6 +21,7 @@ mod bytes;
 mod channel;
 mod combine;
 mod error;
+mod handover;
 mod joint;
 mod keccak_round;
 mod keeper;
@@ -44,6 +45,7 @@ mod tree;
 pub use channel::{Envelope, Subject};
 pub use combine::Opened;
 pub use error::Error;
+pub use handover::{HandoverKeys, Successor};
 pub use joint::{Joint, Progress};
 pub use keeper::{Input, Keeper, Output};
 pub use ledger::{Age, Ledger, Refusal};

@@ -9,8 +9,10 @@ pub(crate) enum Bug {
     SkippedQuorum,
     /// The joint computation sends sums of products without pads.
     MissingPads,
-    /// A keeper forgets the reported floors at a switch.
+    /// A keeper counts the reports, but forgets their floors.
     ForgottenFloors,
+    /// A keeper reports only its own votes, and so cedes leaves that an earlier generation has used.
+    ForgottenInheritance,
 }
 
 thread_local! {

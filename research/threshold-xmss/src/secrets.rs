@@ -19,15 +19,6 @@ pub(crate) type GenerationId = [u8; 32];
 pub struct Generation {
     pub(crate) id: GenerationId,
     operators: usize,
-    pub(crate) replacement: Option<Replacement>,
-}
-
-/// How a generation follows its predecessor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Replacement {
-    pub(crate) predecessor: GenerationId,
-    /// The index of the operator who has left, which the newcomer takes.
-    pub(crate) newcomer: usize,
 }
 
 impl Generation {
@@ -43,6 +34,12 @@ impl Generation {
     pub fn new_key(&self, scheme: Scheme, validator: u32) -> Result<Hasher, Error> {
         let parameter = derive(&self.id, "public parameter", &[&validator.to_le_bytes()]);
         Hasher::new(scheme, parameter.get(..scheme.hash_bytes).ok_or(Error::InvalidScheme)?)
+    }
+
+    /// The generation in which a newcomer has taken this index.
+    pub(crate) fn next(&self, entropy: &[u8; 32], newcomer: usize) -> Generation {
+        let id = derive(entropy, "next generation", &[&self.id, &[newcomer as u8]]);
+        Generation { id, operators: self.operators }
     }
 
     /// How many operators may lie, leak their seeds or have restored an old ledger.
@@ -69,6 +66,8 @@ pub struct Secrets {
     pub(crate) seeds: BTreeMap<OperatorSet, Secret>,
     /// The key that this operator shares with each other one.
     pub(crate) channel_keys: Keyring,
+    /// The keys that open the former generation's reports to this operator. They seal no report to anybody else.
+    pub(crate) report_keys: Keyring,
 }
 
 impl Secrets {
@@ -83,33 +82,12 @@ impl Secrets {
             return Err(Error::WrongOperators);
         }
         let id = derive(entropy, "first generation", &[&[operators as u8]]);
-        let generation = Generation { id, operators, replacement: None };
+        let generation = Generation { id, operators };
         Ok(Secrets::of_all(entropy, generation))
     }
 
-    /// The secrets of the next generation, in which a newcomer takes the index of the operator who leaves.
-    ///
-    /// This function stands in for a ceremony. **Whoever knows `entropy` holds all keys.**
-    ///
-    /// # Errors
-    /// The cluster has no such index, or has not four to six operators. With two faults, the terms of a mask's change would leak.
-    pub fn distribute_next(
-        entropy: &[u8; 32],
-        predecessor: &Generation,
-        newcomer: usize,
-    ) -> Result<Vec<Secrets>, Error> {
-        if predecessor.faults() != 1 || !predecessor.operators().contains(newcomer) {
-            return Err(Error::WrongOperators);
-        }
-        let generation = Generation {
-            id: derive(entropy, "next generation", &[&predecessor.id, &[newcomer as u8]]),
-            operators: predecessor.operators,
-            replacement: Some(Replacement { predecessor: predecessor.id, newcomer }),
-        };
-        Ok(Secrets::of_all(entropy, generation))
-    }
-
-    fn of_all(entropy: &[u8; 32], generation: Generation) -> Vec<Secrets> {
+    /// The secrets of all operators, as yet without keys for reports.
+    pub(crate) fn of_all(entropy: &[u8; 32], generation: Generation) -> Vec<Secrets> {
         let secret = |purpose, set: OperatorSet| {
             Zeroizing::new(derive(entropy, purpose, &[&generation.id, &set.to_bytes()]))
         };
@@ -124,21 +102,10 @@ impl Secrets {
                 operator,
                 seeds: held_terms.map(|term| (term, secret("seed", term))).collect(),
                 channel_keys: Keyring { generation: generation.id, owner: operator, keys },
+                report_keys: Keyring::new(generation.id, operator),
             });
         }
         all
-    }
-
-    /// The newcomer's index, if these secrets directly follow `former` and belong to the same remaining operator.
-    pub(crate) fn newcomer_after(&self, former: &Secrets) -> Result<usize, Error> {
-        let replacement = self.generation.replacement.ok_or(Error::WrongGeneration)?;
-        if replacement.predecessor != former.generation.id {
-            return Err(Error::WrongGeneration);
-        }
-        if self.operator != former.operator || self.operator == replacement.newcomer {
-            return Err(Error::WrongOperators);
-        }
-        Ok(replacement.newcomer)
     }
 
     /// The generation of these secrets.

@@ -1,7 +1,9 @@
 //! Tests that play faulty operators, and so need the inside of the crate.
 
+mod cluster;
 mod dealer;
 mod eavesdropper;
+mod exhaustive;
 mod fixture;
 mod hostile_node;
 mod joint;

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use threshold_xmss::{
     Age, Hasher, Input, Joint, Keeper, LayerSignature, Leaf, Ledger, MAX_CHUNK_LEAVES, Opened, Output,
-    Remask, RootBuilder, Scheme, Secrets, SparseTree, StockCopy, StoredLeaf, Tree, encode_signature,
-    public_key, verify,
+    Remask, RootBuilder, Scheme, Secrets, SparseTree, StockCopy, StoredLeaf, Successor, Tree,
+    encode_signature, public_key, verify,
 };
 
 use crate::network::Network;
 
 const OPERATORS: usize = 4;
+/// The leaver's index in a handover.
+const LEAVER: usize = OPERATORS;
+const VALIDATOR: u32 = 0;
 /// The tree of the first signatures.
 const FIRST_TREE: Tree = Tree::Bottom(0);
 
@@ -29,9 +32,9 @@ impl Cluster {
     /// The entropy is fixed, so that each run makes the same searches. Its keys protect nothing.
     pub(crate) fn new(scheme: Scheme) -> Cluster {
         let secrets = Secrets::distribute(&[1; 32], OPERATORS).expect("four operators are supported");
-        let hasher = secrets[0].generation().new_key(scheme, 0).expect("the table is valid");
+        let hasher = secrets[0].generation().new_key(scheme, VALIDATOR).expect("the table is valid");
         let keepers = secrets.iter().map(|secrets| new_keeper(secrets, &hasher)).collect();
-        let network = Network::new(OPERATORS);
+        let network = Network::new(OPERATORS + 1);
         Cluster { network, hasher, secrets, keepers, top: Vec::new(), bottom: Vec::new(), certificate: None }
     }
 
@@ -93,9 +96,9 @@ impl Cluster {
         signature
     }
 
-    /// A newcomer takes the place of this operator, who takes no part.
+    /// A newcomer takes the place of this operator.
     pub(crate) fn replace(&mut self, newcomer: usize) {
-        let next = Secrets::distribute_next(&[2; 32], self.secrets[0].generation(), newcomer)
+        let next = Successor::distribute(&[2; 32], self.secrets[0].generation(), newcomer)
             .expect("four operators are supported");
         let stock = [&self.top[..], &self.bottom].concat();
         let mut moved = Vec::new();
@@ -105,36 +108,48 @@ impl Cluster {
         self.bottom = moved.split_off(self.top.len());
         self.top = moved;
 
-        self.keepers[newcomer] = new_keeper(&next[newcomer], &self.hasher);
-        for secrets in next.iter().filter(|secrets| secrets.operator() != newcomer) {
-            self.step(secrets.operator(), Input::Switch(secrets.clone()));
+        for operator in 0..OPERATORS {
+            let party = if operator == newcomer { LEAVER } else { operator };
+            self.step(operator, Input::Retire(next.handover_keys[party].clone()));
+            self.keepers[operator] = new_keeper(&next.secrets[operator], &self.hasher);
         }
         while let Some(envelope) = self.network.receive() {
             self.step(envelope.recipient, Input::Receive(envelope));
         }
-        self.secrets = next;
+        self.secrets = next.secrets;
     }
 
-    fn carry_over(&mut self, next: &[Secrets], newcomer: usize, stock: &[StoredLeaf]) -> Vec<StoredLeaf> {
+    fn carry_over(&mut self, next: &Successor, newcomer: usize, stock: &[StoredLeaf]) -> Vec<StoredLeaf> {
         let mut remasks = BTreeMap::new();
         for operator in (0..OPERATORS).filter(|operator| *operator != newcomer) {
-            let start = || Remask::start(&self.secrets[operator], &next[operator], &self.hasher, stock);
+            let keys = &next.handover_keys[operator];
+            let start =
+                || Remask::start(&self.secrets[operator], &next.secrets[operator], keys, &self.hasher, stock);
             let (remask, envelopes) = self.network.work(operator, start).expect("the request is valid");
             self.network.send(envelopes);
             remasks.insert(operator, remask);
         }
         let leaves: Vec<Leaf> = stock.iter().map(StoredLeaf::leaf).collect();
-        let mut copy = StockCopy::new(&next[newcomer], &self.hasher, &leaves).expect("the request is valid");
+        for (party, secrets) in [(LEAVER, &self.secrets[newcomer]), (newcomer, &next.secrets[newcomer])] {
+            let send = || Remask::send_halves(secrets, &next.handover_keys[party], &self.hasher, &leaves);
+            let envelopes = self.network.work(party, send).expect("the request is valid");
+            self.network.send(envelopes);
+        }
+        let mut copy =
+            StockCopy::new(&next.secrets[newcomer], &self.hasher, &leaves).expect("the request is valid");
         let mut results = BTreeMap::new();
         while let Some(envelope) = self.network.receive() {
             let operator = envelope.recipient;
+            if results.contains_key(&operator) {
+                continue;
+            }
             let result = self.network.work(operator, || match remasks.get_mut(&operator) {
                 Some(remask) => remask.receive(&envelope),
                 None => copy.receive(&envelope),
             });
             let Some(moved) = result.expect("nobody lies") else { continue };
             if operator != newcomer {
-                let send = || StockCopy::send(&next[operator], &self.hasher, newcomer, &moved);
+                let send = || StockCopy::send(&next.secrets[operator], &self.hasher, newcomer, &moved);
                 let envelope = self.network.work(operator, send).expect("the request is valid");
                 self.network.send([envelope]);
             }
@@ -168,7 +183,6 @@ impl Cluster {
                 Output::Write { sequence, .. } => result = self.step(operator, Input::Written(sequence)),
                 Output::Send(envelope) => self.network.send([envelope]),
                 Output::Opened(opened) => result = Some(opened),
-                Output::Switched => {}
                 Output::Refused(_) | Output::Liar { .. } | Output::Ignored(_) => {
                     panic!("operator {operator}: {output:?}")
                 }
@@ -184,7 +198,7 @@ impl Cluster {
 }
 
 fn new_keeper(secrets: &Secrets, hasher: &Hasher) -> Keeper {
-    Keeper::new(secrets.clone(), Ledger::new(secrets.generation(), hasher))
+    Keeper::new(secrets.clone(), Ledger::new(secrets.generation(), hasher, VALIDATOR))
         .expect("the ledger is of this generation")
 }
 

@@ -3,10 +3,10 @@
 use crate::channel::Envelope;
 use crate::combine::Opened;
 use crate::error::Error;
+use crate::handover::HandoverKeys;
 use crate::ledger::{Ledger, Refusal};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
-use crate::secrets::Secrets;
 
 /// What happens to a keeper.
 #[derive(Clone, Debug)]
@@ -24,12 +24,11 @@ pub enum Input {
     Receive(Envelope),
     /// The write with this sequence number is durable. This input must not come from the network process.
     Written(u64),
-    /// Stop voting with the present seeds, and take these of the next generation.
+    /// Bind no further leaf, and cede the unused leaves to the next generation. Repeating this input sends the reports again.
     ///
-    /// The new secrets must be durable beforehand. The old ones may be deleted once the following write is durable.
-    Switch(Secrets),
-    /// Send the report of the last switch again.
-    RepeatReport,
+    /// The operators must have agreed on that generation, and its secrets must be durable: a keeper never takes another successor.
+    /// The reports go to that generation's keepers. They stay valid, so the node keeps them for a keeper that is absent.
+    Retire(HandoverKeys),
 }
 
 /// What a keeper asks for or tells.
@@ -57,6 +56,4 @@ pub enum Output {
     },
     /// The input had no effect, for this reason.
     Ignored(Error),
-    /// A quorum has reported its floors, so the keeper votes again.
-    Switched,
 }

@@ -34,6 +34,7 @@ impl Eavesdropper {
     pub(super) fn new(fixture: &Fixture, operator: usize) -> Eavesdropper {
         let generation = fixture.secrets[operator].generation();
         let mut keys = fixture.lasting_keys(operator);
+        keys.extend(fixture.one_time_keys(operator));
         for public in [[0; 32], generation.id] {
             keys.push(public.into());
         }

@@ -2,10 +2,16 @@
 
 use crate::bytes::Secret;
 use crate::channel::Keyring;
-use crate::{Dealer, Envelope, Hasher, RootBuilder, Scheme, Secrets, SparseTree, StoredLeaf, Tree, TreeRoot};
+use crate::ledger::Floors;
+use crate::{
+    Dealer, Envelope, HandoverKeys, Hasher, Input, RootBuilder, Scheme, Secrets, SparseTree, StoredLeaf,
+    Subject, Successor, Tree, TreeRoot,
+};
 
 pub(super) const SMALL: Scheme = Scheme::SMALL_FOR_TESTS;
 pub(super) const BOTH_SCHEMES: [Scheme; 2] = [SMALL, Scheme::WIDE_FOR_TESTS];
+/// The highest floors that a new key with the small table can have.
+pub(super) const HIGHEST_FLOORS: [u64; 3] = [4, 4, 4 << SMALL.height];
 /// The number of the fixture's validator.
 pub(super) const VALIDATOR: u32 = 5;
 
@@ -13,6 +19,8 @@ pub(super) const VALIDATOR: u32 = 5;
 pub(super) struct Fixture {
     pub(super) secrets: Vec<Secrets>,
     pub(super) hasher: Hasher,
+    /// The keys of the handover to this generation, by party. The first generation has none.
+    pub(super) handover_keys: Vec<HandoverKeys>,
 }
 
 pub(super) fn entropy(seed: u64) -> [u8; 32] {
@@ -23,7 +31,7 @@ impl Fixture {
     pub(super) fn new(scheme: Scheme, operators: usize, seed: u64) -> Fixture {
         let secrets = Secrets::distribute(&entropy(seed), operators).expect("a supported size");
         let hasher = secrets[0].generation().new_key(scheme, VALIDATOR).expect("a valid table");
-        Fixture { secrets, hasher }
+        Fixture { secrets, hasher, handover_keys: Vec::new() }
     }
 
     /// The first `count` leaves of a tree, from the dealer.
@@ -58,7 +66,11 @@ impl Fixture {
 
     /// The keys with which the envelope's sender has sealed it.
     pub(super) fn sealing_keys(&self, envelope: &Envelope) -> &Keyring {
-        &self.secrets[envelope.sender].channel_keys
+        match envelope.subject {
+            Subject::Remask { .. } => &self.handover_keys[envelope.sender].remask_keys,
+            Subject::Report => &self.handover_keys[envelope.sender].report_keys,
+            _ => &self.secrets[envelope.sender].channel_keys,
+        }
     }
 
     /// The content of an authentic envelope.
@@ -83,12 +95,40 @@ impl Fixture {
         let secrets = &self.secrets[operator];
         let mut keys: Vec<Secret> = secrets.seeds.values().cloned().collect();
         keys.extend(secrets.channel_keys.keys.values().cloned());
+        keys.extend(secrets.report_keys.keys.values().cloned());
         keys
+    }
+
+    /// All keys that a party holds only during the handover to this generation.
+    pub(super) fn one_time_keys(&self, party: usize) -> Vec<Secret> {
+        let Some(keys) = self.handover_keys.get(party) else { return Vec::new() };
+        keys.remask_keys.keys.values().chain(keys.report_keys.keys.values()).cloned().collect()
+    }
+
+    pub(super) fn newcomer(&self) -> usize {
+        self.handover_keys[0].newcomer
+    }
+
+    /// The party that an operator of the former generation is in the handover to this one.
+    pub(super) fn party_of(&self, former_operator: usize) -> usize {
+        if former_operator == self.newcomer() { self.secrets.len() } else { former_operator }
+    }
+
+    /// The input that retires a keeper of the former generation for this one.
+    pub(super) fn retirement(&self, former_operator: usize) -> Input {
+        Input::Retire(self.handover_keys[self.party_of(former_operator)].clone())
+    }
+
+    /// An authentic report of any floors.
+    pub(super) fn report(&self, party: usize, recipient: usize, floors: [u64; 3]) -> Envelope {
+        let keyring = &self.handover_keys[party].report_keys;
+        Envelope::seal(keyring, &self.hasher, recipient, Subject::Report, &Floors(floors).to_bytes())
     }
 
     /// The same key with the next generation's secrets.
     pub(super) fn next(&self, newcomer: usize, seed: u64) -> Fixture {
-        let secrets = Secrets::distribute_next(&entropy(seed), self.secrets[0].generation(), newcomer);
-        Fixture { secrets: secrets.expect("four to six operators"), hasher: self.hasher.clone() }
+        let successor = Successor::distribute(&entropy(seed), self.secrets[0].generation(), newcomer);
+        let Successor { secrets, handover_keys } = successor.expect("an operator's index");
+        Fixture { secrets, hasher: self.hasher.clone(), handover_keys }
     }
 }

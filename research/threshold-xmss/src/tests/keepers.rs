@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, VALIDATOR};
 use crate::{Age, Envelope, Hasher, Input, Keeper, Leaf, Ledger, Opened, OperatorSet, Output, Secrets};
 
 pub(super) fn new_keeper(secrets: &Secrets, hasher: &Hasher) -> Keeper {
-    Keeper::new(secrets.clone(), Ledger::new(secrets.generation(), hasher)).expect("the same generation")
+    Keeper::new(secrets.clone(), Ledger::new(secrets.generation(), hasher, VALIDATOR))
+        .expect("the same generation")
 }
 
 /// The outputs of one input and of the writes that it causes.

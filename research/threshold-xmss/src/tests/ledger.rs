@@ -1,6 +1,6 @@
 //! The ledger's rule for leaves.
 
-use super::fixture::{Fixture, SMALL};
+use super::fixture::{Fixture, SMALL, VALIDATOR};
 use crate::ledger::MAX_BINDINGS;
 use crate::{Age, Leaf, Ledger, Refusal, Scheme};
 
@@ -8,7 +8,7 @@ const DUTY: u32 = 1 << 16;
 
 fn new_ledger() -> Ledger {
     let fixture = Fixture::new(Scheme { height: 16, ..SMALL }, 4, 1);
-    Ledger::new(fixture.secrets[0].generation(), &fixture.hasher)
+    Ledger::new(fixture.secrets[0].generation(), &fixture.hasher, VALIDATOR)
 }
 
 fn at(epochs: u64) -> Age {

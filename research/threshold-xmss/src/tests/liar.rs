@@ -2,7 +2,8 @@
 
 use fastrand::Rng;
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, HIGHEST_FLOORS};
+use crate::ledger::Floors;
 use crate::{Envelope, Leaf, Subject};
 
 /// The envelope with a lie in one field. If that field is the sender, the recipient must find the envelope not authentic.
@@ -22,6 +23,9 @@ pub(super) fn lie(random: &mut Rng, fixture: &Fixture, envelope: &Envelope) -> E
         2 => subject = other_kind(subject),
         3 | 4 => change_subject(random, &mut subject),
         5 => content.resize(random.usize(..2 * content.len() + 2), 0),
+        _ if subject == Subject::Report => {
+            content = Floors(HIGHEST_FLOORS.map(|highest| random.u64(..=highest + 1))).to_bytes();
+        }
         _ => change_one_bit(random, &mut content),
     }
     Envelope::seal(&keyring, &fixture.hasher, recipient, subject, &content)

@@ -1,121 +1,180 @@
-//! Replacing an operator: new masks for the same key, and floors above all old votes.
+//! Replacing an operator, with a fault of any party at any moment.
 
-use std::collections::BTreeMap;
+use fastrand::Rng;
 
-use super::fixture::{BOTH_SCHEMES, Fixture, SMALL, entropy};
-use super::joint::leaves_of;
-use super::keepers::{Keepers, new_keeper, reseal, step};
-use crate::ledger::Floors;
+use super::cluster::{Cluster, carry_over, death, hand_over};
+use super::eavesdropper::Eavesdropper;
+use super::fixture::{BOTH_SCHEMES, Fixture, HIGHEST_FLOORS, SMALL, VALIDATOR, entropy};
+use super::keepers::{Keepers, new_keeper, sent, step};
+use super::liar::lie;
 use crate::{
-    Age, Envelope, Error, Input, Keeper, Leaf, Ledger, OperatorSet, Output, Refusal, Remask, Secrets,
-    StockCopy, StoredLeaf, Subject, Tree,
+    Age, Envelope, Error, Input, Keeper, Leaf, OperatorSet, Output, Refusal, Remask, Subject, Successor, Tree,
 };
 
-/// What each operator of the next generation ends up with. The liar changes all that it sends.
-pub(super) fn carry_over(
-    former: &Fixture,
-    next: &Fixture,
-    newcomer: usize,
-    stock: &[StoredLeaf],
-    liar: Option<usize>,
-) -> BTreeMap<usize, Vec<StoredLeaf>> {
-    let transmit = |envelope: Envelope| {
-        if Some(envelope.sender) == liar {
-            return reseal(next, &envelope, |content| content.iter_mut().for_each(|byte| *byte ^= 1));
-        }
-        envelope
-    };
-    let mut remasks = BTreeMap::new();
-    let mut envelopes = Vec::new();
-    for operator in next.secrets[newcomer].peers().iter() {
-        let (remask, sent) =
-            Remask::start(&former.secrets[operator], &next.secrets[operator], &next.hasher, stock)
-                .expect("a valid request");
-        remasks.insert(operator, remask);
-        envelopes.extend(sent);
-    }
-    let mut results = BTreeMap::new();
-    for envelope in envelopes.into_iter().map(transmit) {
-        let remask = remasks.get_mut(&envelope.recipient).expect("the newcomer is sent no term");
-        if let Some(moved) = remask.receive(&envelope).expect("an authentic envelope") {
-            results.insert(envelope.recipient, moved);
-        }
-    }
-    let mut copy =
-        StockCopy::new(&next.secrets[newcomer], &next.hasher, &leaves_of(stock)).expect("a valid request");
-    for (operator, moved) in results.clone() {
-        let envelope = StockCopy::send(&next.secrets[operator], &next.hasher, newcomer, &moved)
-            .expect("a valid request");
-        if let Some(copied) = copy.receive(&transmit(envelope)).expect("an authentic envelope") {
-            results.insert(newcomer, copied);
-        }
-    }
-    results
+/// A leaf of each kind with a request for it: in the top tree, in tree 0, and for a duty.
+fn requests(fixture: &Fixture, offset: u16) -> [(Leaf, Input); 3] {
+    let tree = Tree::Bottom(offset);
+    let certify = Input::Certify(fixture.root(tree, &fixture.deal(tree, 1)));
+    let sign = |index| (Leaf::bottom(index), Input::Sign { index, message: fixture.message(1) });
+    [(Leaf::top(offset.into()), certify), sign(offset.into()), sign(fixture.duty_index(offset.into()))]
 }
 
-/// Switches the remaining keepers, and puts the newcomer in place. Their reports are not yet delivered.
-fn switch(keepers: &mut Keepers, next: &Fixture, newcomer: usize) {
-    keepers.fixture = next.clone();
-    keepers.keepers[newcomer] = new_keeper(&next.secrets[newcomer], &next.hasher);
-    for operator in next.secrets[newcomer].peers().iter() {
-        keepers.give(operator, Input::Switch(next.secrets[operator].clone()));
+fn assert_each_kind_signs(keepers: &mut Keepers, offset: u16) {
+    for (leaf, request) in requests(&keepers.fixture, offset) {
+        keepers.run(&request);
+        assert_eq!(keepers.opened(leaf).len(), keepers.keepers.len() - keepers.dead.count(), "{leaf:?}");
     }
 }
 
-fn report(next: &Fixture, sender: usize, recipient: usize, floors: [u64; 3]) -> Input {
-    Input::Receive(Envelope::seal(
-        &next.secrets[sender].channel_keys,
-        &next.hasher,
-        recipient,
-        Subject::Report,
-        &Floors(floors).to_bytes(),
-    ))
+fn assert_each_kind_is_refused(keepers: &mut Keepers, offset: u16, refusal: Refusal) {
+    for (_, request) in requests(&keepers.fixture, offset) {
+        for keeper in &mut keepers.keepers {
+            assert_eq!(step(keeper, request.clone()), [Output::Refused(refusal)]);
+        }
+    }
+}
+
+/// The report, or the highest floors in its place if the liar sends it.
+fn inflate(next: &Fixture, liar: usize, report: Envelope) -> Envelope {
+    if report.sender == liar { next.report(liar, report.recipient, HIGHEST_FLOORS) } else { report }
 }
 
 #[test]
 fn old_leaves_sign_under_the_same_root_after_each_operator_is_replaced() {
     for scheme in BOTH_SCHEMES {
         for operators in 4..=6 {
-            let mut fixture = Fixture::new(scheme, operators, 1);
-            let mut stock = fixture.deal(Tree::Bottom(1), 6);
-            let tree = fixture.sparse_tree(Tree::Bottom(1), &stock);
-            let mut keepers = Keepers::new(&fixture);
+            let mut cluster = Cluster::new(&Fixture::new(scheme, operators, 1), 6);
             for newcomer in 0..operators {
-                let next = fixture.next(newcomer, 2);
-                let results = carry_over(&fixture, &next, newcomer, &stock, None);
-                assert_eq!(results.len(), operators);
-                assert!(results.values().all(|moved| *moved == results[&newcomer]));
-                keepers.dead = OperatorSet::default();
-                switch(&mut keepers, &next, newcomer);
-                keepers.deliver_all();
-
-                keepers.dead = OperatorSet::default().with((newcomer + 1) % operators);
-                let leaf = stock[newcomer].leaf();
-                keepers.run(&Input::Sign { index: leaf.index, message: fixture.message(1) });
-                let opened = &keepers.opened(leaf)[&newcomer];
-                assert!(opened.combine(&next.hasher, &results[&newcomer][newcomer], &tree).is_ok());
+                let next = cluster.keepers.fixture.next(newcomer, 2);
+                let old_form = cluster.stock[newcomer].clone();
+                cluster.replace(&next, &mut Some);
+                cluster.assert_signs_without((newcomer + 1) % operators);
+                let opened = &cluster.keepers.opened(old_form.leaf())[&newcomer];
                 assert_eq!(
-                    opened.combine(&next.hasher, &stock[newcomer], &tree),
+                    opened.combine(&next.hasher, &old_form, &cluster.tree),
                     Err(Error::InvalidSignature)
                 );
-                stock = results[&newcomer].clone();
-                fixture = next;
             }
         }
     }
 }
 
 #[test]
-fn a_liar_causes_no_wrong_stored_form_and_stops_only_a_cluster_of_four() {
-    for (operators, finishers) in [(4, 1), (5, 5), (6, 6)] {
-        let fixture = Fixture::new(SMALL, operators, 1);
-        let next = fixture.next(3, 2);
-        let stock = fixture.deal(Tree::Top, 2);
-        let right = carry_over(&fixture, &next, 3, &stock, None).remove(&3).expect("the newcomer's copy");
-        let results = carry_over(&fixture, &next, 3, &stock, Some(0));
-        assert!(results.values().all(|moved| *moved == right));
-        assert_eq!(results.len(), finishers);
+fn a_replacement_survives_the_death_of_any_party_after_any_envelope() {
+    for operators in 4..=6 {
+        let first = Fixture::new(SMALL, operators, 1);
+        let second = first.next(1, 2);
+        let leaver = operators;
+        for party in 0..=leaver {
+            // A party sends at most n - 1 envelopes about the stock, and n reports.
+            for envelopes in 0..2 * operators {
+                let mut cluster = Cluster::new(&first, 3);
+                cluster.assert_signs_without(0);
+                cluster.replace(&second, &mut death(party, envelopes));
+                cluster.assert_signs_without(party);
+                if party != leaver {
+                    // The dead operator is the leaver of the next replacement.
+                    cluster.replace(&second.next(party, 3), &mut death(leaver, 0));
+                    cluster.assert_signs_without((party + 1) % operators);
+                }
+            }
+        }
     }
+}
+
+#[test]
+fn a_replacement_survives_any_party_that_lies_in_any_field() {
+    let mut random = Rng::with_seed(1);
+    for operators in 4..=6 {
+        for liar in 0..=operators {
+            for seed in 0..10 {
+                let first = Fixture::new(SMALL, operators, seed);
+                let second = first.next(random.usize(..operators), 2);
+                let mut eavesdropper = Eavesdropper::new(&second, random.usize(..operators));
+                let mut cluster = Cluster::new(&first, 2);
+                cluster.assert_signs_without(random.usize(..operators));
+                cluster.replace(&second, &mut |envelope| {
+                    assert_eq!(eavesdropper.observe(&envelope), Ok(()));
+                    if envelope.sender == liar {
+                        return Some(lie(&mut random, &second, &envelope));
+                    }
+                    Some(envelope)
+                });
+                cluster.assert_signs_without(liar);
+            }
+        }
+    }
+}
+
+#[test]
+fn an_inflated_report_costs_no_leaf() {
+    for operators in 4..=6 {
+        let first = Fixture::new(SMALL, operators, 1);
+        let second = first.next(3, 2);
+        for liar in 0..operators {
+            let mut former = Keepers::new(&first);
+            assert_each_kind_signs(&mut former, 0);
+            let party = second.party_of(liar);
+            let mut keepers =
+                hand_over(&mut former, &second, &mut |report| Some(inflate(&second, party, report)));
+            assert_each_kind_signs(&mut keepers, 1);
+        }
+    }
+}
+
+#[test]
+fn a_late_report_outvotes_an_inflated_one_even_after_a_further_replacement() {
+    let first = Fixture::new(SMALL, 4, 1);
+    let second = first.next(3, 2);
+    let third = second.next(0, 3);
+    let mut late_reports = Vec::new();
+    let mut keepers = hand_over(&mut Keepers::new(&first), &second, &mut |report| {
+        if report.sender == 1 {
+            late_reports.push(report);
+            return None;
+        }
+        Some(inflate(&second, 0, report))
+    });
+    let mut successors = hand_over(&mut keepers, &third, &mut Some);
+    assert_each_kind_is_refused(&mut successors, 0, Refusal::BelowFloor);
+
+    for late_report in late_reports {
+        let operator = late_report.recipient;
+        keepers.give(operator, Input::Receive(late_report));
+        for report in sent(step(&mut keepers.keepers[operator], third.retirement(operator))) {
+            successors.give(report.recipient, Input::Receive(report));
+        }
+    }
+    assert_each_kind_signs(&mut successors, 0);
+}
+
+#[test]
+fn a_key_that_is_made_after_a_replacement_signs() {
+    let mut fixture = Fixture::new(SMALL, 4, 1).next(3, 2);
+    assert_each_kind_is_refused(&mut Keepers::new(&fixture), 0, Refusal::AwaitsReports);
+    fixture.hasher = fixture.secrets[0].generation().new_key(SMALL, VALIDATOR).expect("a valid table");
+    assert_each_kind_signs(&mut Keepers::new(&fixture), 0);
+}
+
+#[test]
+fn a_silent_leaver_and_a_second_fault_hold_up_four_operators_until_one_returns() {
+    let first = Fixture::new(SMALL, 4, 1);
+    let second = first.next(3, 2);
+    let mut two_faults = |envelope: Envelope| {
+        if [0, 4].contains(&envelope.sender) {
+            return None;
+        }
+        Some(envelope)
+    };
+    assert!(!carry_over(&first, &second, &first.deal(Tree::Top, 1), &mut two_faults).contains_key(&1));
+    let mut former = Keepers::new(&first);
+    let mut keepers = hand_over(&mut former, &second, &mut two_faults);
+    assert_each_kind_is_refused(&mut keepers, 0, Refusal::AwaitsReports);
+
+    for report in sent(step(&mut former.keepers[0], second.retirement(0))) {
+        keepers.give(report.recipient, Input::Receive(report));
+    }
+    assert_each_kind_signs(&mut keepers, 0);
 }
 
 #[test]
@@ -123,7 +182,7 @@ fn only_four_to_six_operators_can_replace_one() {
     for (operators, newcomer) in [(3, 0), (7, 0), (4, 4)] {
         let generation = *Fixture::new(SMALL, operators, 1).secrets[0].generation();
         assert_eq!(
-            Secrets::distribute_next(&entropy(2), &generation, newcomer).err(),
+            Successor::distribute(&entropy(2), &generation, newcomer).err(),
             Some(Error::WrongOperators)
         );
     }
@@ -135,73 +194,99 @@ fn leaves_of_another_generation_are_not_moved() {
     let second = first.next(3, 2);
     let third = second.next(3, 3);
     let stock = first.deal(Tree::Top, 1);
-    for (former, next) in [(&second, &third), (&first, &third), (&first, &first)] {
-        assert_eq!(
-            Remask::start(&former.secrets[0], &next.secrets[0], &first.hasher, &stock).err(),
-            Some(Error::WrongGeneration)
-        );
+    for (former, next, handover) in
+        [(&second, &third, &third), (&first, &third, &third), (&first, &first, &second)]
+    {
+        let keys = &handover.handover_keys[0];
+        let started = Remask::start(&former.secrets[0], &next.secrets[0], keys, &first.hasher, &stock);
+        assert_eq!(started.err(), Some(Error::WrongGeneration));
+    }
+}
+
+#[test]
+fn handover_keys_serve_only_their_own_party() {
+    let first = Fixture::new(SMALL, 4, 1);
+    let second = first.next(3, 2);
+    for (party, keys) in second.handover_keys.iter().enumerate() {
+        let sends_halves =
+            |secrets| Remask::send_halves(secrets, keys, &first.hasher, &[Leaf::top(0)]).is_ok();
+        for operator in 0..4 {
+            assert_eq!(sends_halves(&first.secrets[operator]), operator == 3 && party == 4);
+            assert_eq!(sends_halves(&second.secrets[operator]), operator == 3 && party == 3);
+            let mut keeper = new_keeper(&first.secrets[operator], &first.hasher);
+            let is_ignored =
+                step(&mut keeper, Input::Retire(keys.clone())) == [Output::Ignored(Error::WrongOperators)];
+            assert_eq!(is_ignored, party != second.party_of(operator));
+        }
     }
 }
 
 #[test]
 fn no_keeper_votes_again_at_a_leaf_of_a_former_generation_even_for_the_same_message() {
-    let fixture = Fixture::new(SMALL, 4, 1);
-    let requests = [
-        Input::Certify(fixture.root(Tree::Bottom(1), &fixture.deal(Tree::Bottom(1), 1))),
-        Input::Sign { index: 0, message: fixture.message(1) },
-        Input::Sign { index: fixture.duty_index(5), message: fixture.message(1) },
-    ];
-    let mut keepers = Keepers::new(&fixture);
+    let mut keepers = Keepers::new(&Fixture::new(SMALL, 4, 1));
     keepers.dead = OperatorSet::default().with(0);
-    requests.iter().for_each(|request| keepers.run(request));
-    keepers.dead = OperatorSet::default();
-    assert_eq!(keepers.opened(Leaf::top(1)).len(), 3);
-
+    assert_each_kind_signs(&mut keepers, 1);
     for newcomer in [3, 2, 1] {
         let next = keepers.fixture.next(newcomer, 2);
-        switch(&mut keepers, &next, newcomer);
-        for keeper in &mut keepers.keepers {
-            assert_eq!(step(keeper, requests[0].clone()), [Output::Refused(Refusal::AwaitsReports)]);
-        }
-        keepers.deliver_all();
-        for keeper in &mut keepers.keepers {
-            for request in &requests {
-                assert_eq!(step(keeper, request.clone()), [Output::Refused(Refusal::BelowFloor)]);
-            }
-        }
+        keepers = hand_over(&mut keepers, &next, &mut Some);
+        assert_each_kind_is_refused(&mut keepers, 1, Refusal::BelowFloor);
     }
 }
 
 #[test]
-fn a_keeper_reports_only_after_its_switch_is_durable_and_has_one_successor() {
-    let fixture = Fixture::new(SMALL, 4, 1);
-    let mut keeper = new_keeper(&fixture.secrets[0], &fixture.hasher);
+fn retired_keepers_finish_their_signatures_and_begin_no_other() {
+    let first = Fixture::new(SMALL, 4, 1);
+    let mut keepers = Keepers::new(&first);
+    for operator in 0..4 {
+        keepers.give(operator, Input::Sign { index: 0, message: first.message(1) });
+    }
+    hand_over(&mut keepers, &first.next(3, 2), &mut Some);
+    keepers.deliver_all();
+    assert_eq!(keepers.opened(Leaf::bottom(0)).len(), 4);
+    assert_each_kind_is_refused(&mut keepers, 1, Refusal::Retired);
+}
+
+#[test]
+fn a_keeper_reports_only_after_its_retirement_is_durable_and_has_one_successor() {
+    let first = Fixture::new(SMALL, 4, 1);
+    let second = first.next(3, 2);
+    let mut keeper = new_keeper(&first.secrets[0], &first.hasher);
     let mut out = Vec::new();
-    keeper.step(Age::default(), Input::Switch(fixture.next(3, 2).secrets.remove(0)), &mut out);
-    keeper.step(Age::default(), Input::RepeatReport, &mut out);
+    keeper.step(Age::default(), second.retirement(0), &mut out);
+    keeper.step(Age::default(), second.retirement(0), &mut out);
     let [Output::Write { sequence, ledger }] = &out[..] else {
         panic!("only a write is due, but got {out:?}")
     };
-    assert_eq!(step(&mut keeper, Input::Written(*sequence)).len(), 3);
+    let reports = step(&mut keeper, Input::Written(*sequence));
+    assert_eq!(reports.len(), 4);
 
-    let rival = fixture.next(3, 9).secrets.remove(0);
-    assert_eq!(step(&mut keeper, Input::Switch(rival)), [Output::Ignored(Error::WrongGeneration)]);
-    assert_eq!(Keeper::new(fixture.secrets[0].clone(), ledger.clone()).err(), Some(Error::WrongGeneration));
+    let mut restarted = Keeper::new(first.secrets[0].clone(), ledger.clone()).expect("the same generation");
+    let rival = first.next(3, 9);
+    assert_eq!(step(&mut restarted, rival.retirement(0)), [Output::Ignored(Error::WrongGeneration)]);
+    assert_eq!(step(&mut restarted, second.retirement(0)), reports);
+    assert_eq!(Keeper::new(second.secrets[0].clone(), ledger.clone()).err(), Some(Error::WrongGeneration));
 }
 
 #[test]
-fn reports_of_the_newcomer_and_reports_that_would_end_the_key_do_not_count() {
+fn impossible_reports_repeated_ones_and_those_of_the_newcomer_do_not_count() {
     let next = Fixture::new(SMALL, 5, 1).next(4, 2);
-    let ledger = Ledger::new(next.secrets[0].generation(), &next.hasher);
-    let mut keeper = Keeper::new(next.secrets[0].clone(), ledger).expect("the same generation");
-    for (sender, floors) in [(4, [0, 0, 0]), (1, [5, 0, 0]), (1, [0, 5, 0]), (1, [0, 0, 4 * 256 + 1])] {
+    let mut keeper = new_keeper(&next.secrets[0], &next.hasher);
+    let mut receive = |report| step(&mut keeper, Input::Receive(report));
+    for floors in [[5, 0, 0], [0, 5, 0], [0, 0, 4 * 256 + 1]] {
         assert_eq!(
-            step(&mut keeper, report(&next, sender, 0, floors)),
-            [Output::Ignored(Error::ImpossibleReport { sender })]
+            receive(next.report(0, 0, floors)),
+            [Output::Ignored(Error::ImpossibleReport { sender: 0 })]
         );
     }
-    // This keeper has lost its own report, so three peers are fewer than a quorum, however often they report.
-    for sender in [1, 2, 3, 1] {
-        assert_eq!(step(&mut keeper, report(&next, sender, 0, [4, 4, 4 * 256])), []);
+    for key in [next.lasting_keys(4), next.one_time_keys(4)].concat() {
+        let report = Envelope::seal(&next.keyring(4, 0, &key), &next.hasher, 0, Subject::Report, &[0; 24]);
+        assert_eq!(receive(report), [Output::Ignored(Error::NotAuthentic)]);
     }
+    for sender in [1, 2, 3, 1] {
+        assert_eq!(receive(next.report(sender, 0, [1, 0, 0])), []);
+    }
+    let out = receive(next.report(5, 0, [2, 0, 0]));
+    let [Output::Write { ledger, .. }] = &out[..] else { panic!("a write is due, but got {out:?}") };
+    assert!(!ledger.owns(Leaf::top(1)));
+    assert!(ledger.owns(Leaf::top(2)));
 }

@@ -16,13 +16,13 @@ fn assert_worlds_sign_safely(operators: usize, seeds: std::ops::Range<u64>) {
         assert_eq!(result, Ok(()), "{operators} operators, seed {seed}");
     }
     // A world in which nothing happens would pass too.
-    let Counts { writes, crashes, restores, refusals, lies, forgeries, openings, openings_across_a_switch } =
+    let Counts { writes, crashes, restores, refusals, lies, forgeries, openings, openings_across_a_handover } =
         counts;
     assert!(
         [writes, crashes, restores, refusals, lies, forgeries, openings].iter().all(|count| *count > 10),
         "{counts:?}"
     );
-    assert_eq!(openings_across_a_switch > 0, operators < 7, "{counts:?}");
+    assert_eq!(openings_across_a_handover > 0, operators < 7, "{counts:?}");
 }
 
 fn first_violation(operators: usize) -> Option<Violation> {
@@ -92,8 +92,7 @@ fn a_missing_quorum_check_stays_hidden_among_four_and_is_caught_among_five() {
 }
 
 #[test]
-fn a_switch_that_forgets_the_floors_is_caught() {
-    // This bug needs four operators. Among five, two quorums share an honest remaining keeper, whose own floors suffice.
+fn a_handover_that_forgets_the_floors_is_caught() {
     assert_eq!(with_bug(Bug::ForgottenFloors, || first_violation(4)), Some(Violation::OpenedTwice));
 }
 

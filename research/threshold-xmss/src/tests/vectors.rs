@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use sha3::{Digest, Sha3_256};
 
+use super::cluster::{carry_over, hand_over};
 use super::fixture::{Fixture, VALIDATOR};
 use super::joint::{leaves_of, run};
 use super::keepers::Keepers;
 use crate::bytes::Secret;
 use crate::probe::record_pads;
-use crate::{Envelope, Input, OperatorSet, Scheme, Secrets, StockCopy, Subject, Tree};
+use crate::{Envelope, Input, OperatorSet, Scheme, Secrets, StockCopy, Subject, Successor, Tree};
 
 /// Lines in the format of the model.
 #[derive(Default)]
@@ -54,7 +55,7 @@ impl Vectors {
 fn every_derivation_equals_that_of_the_model() {
     let secrets = Secrets::distribute(&[1; 32], 4).expect("a supported size");
     let hasher = secrets[0].generation().new_key(Scheme::WIDE_FOR_TESTS, VALIDATOR).expect("a valid table");
-    let first = Fixture { secrets, hasher };
+    let first = Fixture { secrets, hasher, handover_keys: Vec::new() };
     let mut ours = Vectors::default();
     ours.add_secrets("first", &first);
 
@@ -73,6 +74,21 @@ fn every_derivation_equals_that_of_the_model() {
     let mut keepers = Keepers::new(&first);
     keepers.run(&Input::Sign { index: first.duty_index(0), message: first.message(9) });
     ours.add_traffic(&keepers.traffic());
+
+    let Successor { secrets, handover_keys } =
+        Successor::distribute(&[2; 32], first.secrets[0].generation(), 3).expect("an operator's index");
+    let second = Fixture { secrets, handover_keys, hasher: first.hasher.clone() };
+    ours.add_secrets("second", &second);
+    for party in 0..5 {
+        ours.add_keys(&format!("one-time keys of {party}"), second.one_time_keys(party).iter());
+    }
+    let mut record = |envelope: Envelope| {
+        ours.add_traffic(std::slice::from_ref(&envelope));
+        Some(envelope)
+    };
+    let moved = carry_over(&first, &second, &stock, &mut record);
+    hand_over(&mut keepers, &second, &mut record);
+    ours.add("moved stored form", moved[&3][0].values());
 
     let model: BTreeSet<String> =
         include_str!("../../model/vectors.txt").lines().map(str::to_owned).collect();

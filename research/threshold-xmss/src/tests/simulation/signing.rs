@@ -1,18 +1,18 @@
 //! Keepers with disks, behind hostile nodes. Among four and five, an operator is replaced while signatures are under way.
 //!
-//! The nodes ask for two messages at each leaf, and lose, repeat, reorder and forge envelopes. Any keeper can crash. In addition, f
-//! operators lie, restore old ledgers or are dead. At the end the network calms down, and one more leaf must sign.
+//! The nodes ask for two messages at each leaf, and lose, repeat, reorder and forge envelopes. Any keeper can crash. In each
+//! generation, f operators lie, restore old ledgers or die. At the end the network calms down, and one more leaf must sign.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use fastrand::Rng;
 
 use crate::ledger::Floors;
+use crate::tests::cluster::carry_over;
 use crate::tests::eavesdropper::{Eavesdropper, Leak};
-use crate::tests::fixture::{Fixture, SMALL};
+use crate::tests::fixture::{Fixture, HIGHEST_FLOORS, SMALL, VALIDATOR};
 use crate::tests::keepers::reseal;
 use crate::tests::liar::lie;
-use crate::tests::replacement::carry_over;
 use crate::{
     Age, Envelope, Error, Input, Keeper, Leaf, Ledger, Opened, Output, SparseTree, StoredLeaf, Subject, Tree,
 };
@@ -52,25 +52,28 @@ pub(super) struct Counts {
     pub(super) lies: usize,
     pub(super) forgeries: usize,
     pub(super) openings: usize,
-    /// Openings with the old seeds after some keeper has switched.
-    pub(super) openings_across_a_switch: usize,
+    /// Openings with the old seeds after some keeper has retired.
+    pub(super) openings_across_a_handover: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Honest,
-    /// Votes for everything, lies in any field, and reports no floors. It runs one machine for each generation.
+    /// Votes for everything, and lies in any field.
     Liar,
     Restorer,
+    /// Is honest until it dies, at a random moment.
+    Mortal,
     Dead,
 }
+
+const FAULTY_ROLES: [Role; 6] =
+    [Role::Liar, Role::Liar, Role::Restorer, Role::Restorer, Role::Mortal, Role::Dead];
 
 struct Machine {
     operator: usize,
     role: Role,
-    /// Whether the machine goes from the first generation to the second.
-    remains: bool,
-    /// The generation of the running keeper's secrets: 0 or 1.
+    /// The generation of the keeper's secrets: 0 or 1.
     generation: usize,
     keeper: Keeper,
     /// Every ledger that was ever on the disk. The last one is there now.
@@ -79,6 +82,7 @@ struct Machine {
 }
 
 struct InFlight {
+    /// The generation of the keeper that the envelope is for.
     generation: usize,
     envelope: Envelope,
 }
@@ -123,20 +127,13 @@ impl World {
             }));
         }
 
-        let mut roles = vec![Role::Honest; operators];
-        for role in &mut roles[..qbft::faults(operators)] {
-            *role = random
-                .choice([Role::Liar, Role::Liar, Role::Restorer, Role::Restorer, Role::Dead])
-                .expect("a role");
-        }
-        random.shuffle(&mut roles);
-
+        let newcomer = random.usize(..operators);
         let mut world = World {
             random,
             crash,
             top_tree: fixture.sparse_tree(Tree::Top, &top),
             bottom_tree: fixture.sparse_tree(Tree::Bottom(1), &bottom),
-            generations: vec![(fixture, [top, bottom].concat())],
+            generations: Vec::new(),
             eavesdroppers: Vec::new(),
             requests,
             machines: Vec::new(),
@@ -149,51 +146,45 @@ impl World {
             openers: BTreeSet::new(),
             accusations: BTreeSet::new(),
         };
-        for (operator, role) in roles.iter().enumerate() {
-            world.add_machine(operator, *role, 0);
-        }
+        let stock = [top, bottom].concat();
+        world.add_generation(&fixture, &stock);
         if operators < 7 {
-            world.prepare_replacement(&roles);
-        }
-        let faulty = roles.iter().position(|role| *role != Role::Honest).expect("a faulty operator");
-        for (fixture, _) in &world.generations {
-            world.eavesdroppers.push(Eavesdropper::new(fixture, faulty));
+            let next = fixture.next(newcomer, 0);
+            world.add_generation(&next, &carry_over(&fixture, &next, &stock, &mut Some)[&newcomer]);
         }
         world
     }
 
-    /// A dead operator is the one to replace. The operator who leaves keeps running with its old seeds.
-    fn prepare_replacement(&mut self, roles: &[Role]) {
-        let any_operator = self.random.usize(..roles.len());
-        let newcomer = roles.iter().position(|role| *role == Role::Dead).unwrap_or(any_operator);
-        let (former, stock) = &self.generations[0];
-        let next = former.next(newcomer, 0);
-        let moved =
-            carry_over(former, &next, newcomer, stock, None).remove(&newcomer).expect("the newcomer's copy");
-        self.generations.push((next, moved));
-        for (operator, role) in roles.iter().enumerate() {
-            if operator == newcomer {
-                self.add_machine(operator, Role::Honest, 1);
-            } else if *role == Role::Liar {
-                self.add_machine(operator, Role::Liar, 1);
-            } else {
-                self.machines[operator].remains = true;
-            }
+    /// Each generation has its own machines and its own faults. The old machines keep running after they have retired.
+    fn add_generation(&mut self, fixture: &Fixture, stock: &[StoredLeaf]) {
+        let generation = self.generations.len();
+        self.generations.push((fixture.clone(), stock.to_vec()));
+        let mut roles = vec![Role::Honest; fixture.secrets.len()];
+        for role in &mut roles[..fixture.secrets[0].generation().faults()] {
+            *role = self.random.choice(FAULTY_ROLES).expect("a role");
+        }
+        self.random.shuffle(&mut roles);
+        let faulty = roles.iter().position(|role| *role != Role::Honest).expect("a faulty operator");
+        self.eavesdroppers.push(Eavesdropper::new(fixture, faulty));
+        for (operator, role) in roles.into_iter().enumerate() {
+            self.add_machine(operator, role, generation);
         }
     }
 
     fn add_machine(&mut self, operator: usize, role: Role, generation: usize) {
         let fixture = &self.generations[generation].0;
         let secrets = fixture.secrets[operator].clone();
-        let mut ledger = Ledger::new(secrets.generation(), &fixture.hasher);
+        let mut ledger = Ledger::new(secrets.generation(), &fixture.hasher, VALIDATOR);
         if role == Role::Liar {
-            ledger.accept_reports([].iter());
+            // A liar votes without waiting for reports.
+            for sender in 0..fixture.secrets.len() {
+                ledger.add_report(sender, Floors::default());
+            }
         }
         let keeper = Keeper::new(secrets, ledger.clone()).expect("the same generation");
         self.machines.push(Machine {
             operator,
             role,
-            remains: false,
             generation,
             keeper,
             disk: vec![ledger],
@@ -206,7 +197,7 @@ impl World {
         self.counts = *counts;
         let operators = self.generations[0].0.secrets.len();
         let steps = 50 * operators * operators;
-        let switch_begins = self.random.usize(steps / 8..steps / 2);
+        let handover_begins = self.random.usize(steps / 8..steps / 2);
         for step in 0..steps {
             let machine = self.random.usize(..self.machines.len());
             match self.random.u16(..1000) {
@@ -214,7 +205,8 @@ impl World {
                 30..34 => self.restart(machine),
                 34..60 => self.restore(machine),
                 60..62 => self.age.epochs += 1,
-                62..120 if step >= switch_begins => self.switch(machine)?,
+                62..72 => self.kill(machine),
+                72..120 if step >= handover_begins => self.retire(machine)?,
                 120..350 => self.finish_write(machine)?,
                 _ => self.deliver()?,
             }
@@ -243,9 +235,6 @@ impl World {
     fn restart(&mut self, machine: usize) {
         let machine = &mut self.machines[machine];
         let ledger = machine.disk.last().expect("a ledger").clone();
-        let is_of_ledger =
-            |(fixture, _): &(Fixture, _)| fixture.secrets[0].generation().id == ledger.generation;
-        machine.generation = self.generations.iter().position(is_of_ledger).expect("a known generation");
         let secrets = self.generations[machine.generation].0.secrets[machine.operator].clone();
         machine.keeper = Keeper::new(secrets, ledger).expect("the same generation");
         machine.pending_writes.clear();
@@ -262,28 +251,16 @@ impl World {
         self.counts.restores += 1;
     }
 
-    fn switch(&mut self, machine: usize) -> Result<(), Violation> {
-        let Some((next, _)) = self.generations.get(1) else { return Ok(()) };
-        let Machine { operator, role, remains, generation, .. } = self.machines[machine];
-        let secrets = next.secrets[operator].clone();
-        if role == Role::Liar && generation == 1 {
-            for peer in secrets.peers().iter() {
-                let envelope = Envelope::seal(
-                    &secrets.channel_keys,
-                    &next.hasher,
-                    peer,
-                    Subject::Report,
-                    &Floors::default().to_bytes(),
-                );
-                self.in_flight.push(InFlight { generation, envelope });
-            }
-            return Ok(());
+    fn kill(&mut self, machine: usize) {
+        if self.machines[machine].role == Role::Mortal {
+            self.machines[machine].role = Role::Dead;
         }
-        if remains && generation == 0 {
-            self.machines[machine].generation = 1;
-            return self.give(machine, Input::Switch(secrets));
-        }
-        self.give(machine, Input::RepeatReport)
+    }
+
+    fn retire(&mut self, machine: usize) -> Result<(), Violation> {
+        let Machine { operator, generation, .. } = self.machines[machine];
+        let Some((next, _)) = self.generations.get(generation + 1) else { return Ok(()) };
+        self.give(machine, next.retirement(operator))
     }
 
     fn finish_write(&mut self, machine: usize) -> Result<(), Violation> {
@@ -380,27 +357,33 @@ impl World {
                 Output::Refused(_) => self.counts.refusals += 1,
                 Output::Ignored(_) if self.is_from_a_liar(machine, &input) => {}
                 Output::Ignored(error) => panic!("a keeper has ignored a proper input: {error}"),
-                Output::Switched => {}
             }
         }
         Ok(())
     }
 
     fn send(&mut self, machine: usize, mut envelope: Envelope) -> Result<(), Violation> {
-        let Machine { role, generation, .. } = self.machines[machine];
-        if role == Role::Honest {
+        let is_report = envelope.subject == Subject::Report;
+        let role = self.machines[machine].role;
+        let generation = if is_report { 1 } else { self.machines[machine].generation };
+        if role == Role::Honest || role == Role::Mortal {
             self.check_sent(machine, &envelope.subject)?;
         }
         self.eavesdroppers[generation].observe(&envelope).map_err(Violation::Leak)?;
         let fixture = &self.generations[generation].0;
         let true_sender = envelope.sender;
+        if role == Role::Liar && is_report {
+            let floors = if self.random.bool() { HIGHEST_FLOORS } else { [0; 3] };
+            envelope = fixture.report(envelope.sender, envelope.recipient, floors);
+        }
         if role == Role::Liar && self.is_calm {
             envelope = reseal(fixture, &envelope, |terms| terms.iter_mut().for_each(|byte| *byte ^= 1));
         } else if role == Role::Liar && self.random.u8(..3) == 0 {
             envelope = lie(&mut self.random, fixture, &envelope);
             self.counts.lies += 1;
         }
-        if envelope.sender != true_sender {
+        // Reports and votes have different keys, so one that poses as the other is a forgery too.
+        if envelope.sender != true_sender || is_report != (envelope.subject == Subject::Report) {
             return self.hand_to_recipient(generation, &envelope, true);
         }
         self.in_flight.push(InFlight { generation, envelope });
@@ -433,8 +416,8 @@ impl World {
         opened.combine(&fixture.hasher, stored, tree).or(Err(Violation::InvalidSignature))?;
         self.openers.insert((opened.leaf, machine));
         self.counts.openings += 1;
-        if generation == 0 && self.machines.iter().any(|other| other.remains && other.generation == 1) {
-            self.counts.openings_across_a_switch += 1;
+        if generation == 0 && self.machines.iter().any(|other| other.disk.iter().any(Ledger::is_retired)) {
+            self.counts.openings_across_a_handover += 1;
         }
         Ok(())
     }
@@ -449,7 +432,12 @@ impl World {
 
     fn is_from_a_liar(&self, machine: usize, input: &Input) -> bool {
         let Input::Receive(envelope) = input else { return false };
-        self.liars(self.machines[machine].generation).contains(&envelope.sender)
+        let generation = self.machines[machine].generation;
+        if envelope.subject == Subject::Report {
+            let next = &self.generations[generation].0;
+            return self.liars(0).iter().any(|liar| next.party_of(*liar) == envelope.sender);
+        }
+        self.liars(generation).contains(&envelope.sender)
     }
 
     fn check_accusation(&mut self, machine: usize, accused: usize, leaf: Leaf) -> Result<(), Violation> {
@@ -460,10 +448,13 @@ impl World {
         Ok(())
     }
 
-    /// With no further loss, the switch ends, every honest keeper opens a fresh leaf, and it names every liar.
+    /// With no further loss, the handover ends, every honest keeper opens a fresh leaf, and it names every liar.
     fn sign_in_the_calm(&mut self) -> Result<(), Violation> {
         self.is_calm = true;
         self.in_flight.clear();
+        for machine in 0..self.machines.len() {
+            self.kill(machine);
+        }
         let last_generation = self.generations.len() - 1;
         let fixture = &self.generations[0].0;
         let index = fixture.duty_index(DUTY_LEAVES - 1);
@@ -471,11 +462,13 @@ impl World {
         // The planned crash can fall into the calm, so the nodes repeat their requests.
         for _ in 0..3 {
             for machine in 0..self.machines.len() {
-                self.switch(machine)?;
+                self.retire(machine)?;
             }
             self.settle()?;
             for machine in 0..self.machines.len() {
-                self.give(machine, request.clone())?;
+                if self.machines[machine].generation == last_generation {
+                    self.give(machine, request.clone())?;
+                }
             }
             self.settle()?;
         }
