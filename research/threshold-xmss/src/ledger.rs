@@ -154,6 +154,8 @@ impl Ledger {
     /// The ledger of an operator who has never voted with this key in this generation.
     ///
     /// Unless this generation has made the key for `validator`, the keeper waits for the former generation's reports.
+    ///
+    /// **An operator who has lost its ledger must not make a second one.** It replaces itself instead: see [`crate::Successor`].
     pub fn new(generation: &Generation, hasher: &Hasher, validator: u32) -> Ledger {
         let own_key = generation.new_key(*hasher.scheme(), validator);
         Ledger {

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use zeroize::Zeroizing;
+use zeroize::{Zeroize, Zeroizing};
 
 use crate::bytes::{Secret, derive, expand, xor_into};
 use crate::channel::{Envelope, Subject};
@@ -132,6 +132,15 @@ impl Remask {
             self.copies.insert(self.keys.newcomer, copy);
         }
         self.halves.insert(sender, half);
+    }
+}
+
+/// The lacking term links the two generations: with it, the leaver's seeds and this operator's new seeds are the whole key.
+impl Drop for Remask {
+    fn drop(&mut self) {
+        for content in self.halves.values_mut().chain(self.copies.values_mut()) {
+            content.zeroize();
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod dealer;
 mod eavesdropper;
 mod exhaustive;
 mod fixture;
+mod healing;
 mod hostile_node;
 mod joint;
 mod keepers;
