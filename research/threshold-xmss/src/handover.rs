@@ -29,9 +29,9 @@ impl Successor {
     /// This function stands in for a ceremony. **Whoever knows `entropy` holds all keys.**
     ///
     /// # Errors
-    /// The cluster has no such index, or has not four to six operators.
+    /// The cluster has no such index.
     pub fn distribute(entropy: &[u8; 32], former: &Generation, newcomer: usize) -> Result<Successor, Error> {
-        if former.faults() != 1 || !former.operators().contains(newcomer) {
+        if !former.operators().contains(newcomer) {
             return Err(Error::WrongOperators);
         }
         let next = former.next(entropy, newcomer);

@@ -48,7 +48,7 @@ pub struct Joint {
 impl Joint {
     /// Begins to make up to [`crate::MAX_CHUNK_LEAVES`] leaves. The first round's envelopes are in [`Joint::recent_envelopes`].
     ///
-    /// The participants are any four of four to six operators, or all of seven. The other operators use [`crate::StockCopy`].
+    /// The participants are any four operators. The other operators use [`crate::StockCopy`].
     ///
     /// # Errors
     /// The participants are no such set or lack this operator, or the leaves are too many, none, or outside the scheme.
@@ -59,8 +59,7 @@ impl Joint {
         leaves: &[Leaf],
     ) -> Result<Joint, Error> {
         let generation = secrets.generation();
-        let is_supported = (4..=7).contains(&generation.operators().count())
-            && participants.count() == 3 * generation.faults() + 1
+        let is_supported = participants.count() == 3 * generation.faults() + 1
             && generation.operators().includes(participants)
             && participants.contains(secrets.operator());
         if !is_supported {

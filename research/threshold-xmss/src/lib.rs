@@ -49,7 +49,7 @@ pub use handover::{HandoverKeys, Successor};
 pub use joint::{Joint, Progress};
 pub use keeper::{Input, Keeper, Output};
 pub use ledger::{Age, Ledger, Refusal};
-pub use operators::{MAX_OPERATORS, OperatorSet};
+pub use operators::{MAX_OPERATORS, MIN_OPERATORS, OperatorSet};
 pub use remask::Remask;
 pub use root::{RootBuilder, TreeRoot};
 pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-/// The most operators of a cluster. The number of seeds grows exponentially, and is 120 for ten operators.
-pub const MAX_OPERATORS: usize = 10;
+/// The fewest operators of a cluster. Among three, a term has only two holders, so one liar can make its peers open different codewords.
+pub const MIN_OPERATORS: usize = 4;
+/// The most operators of a cluster. Seven could never replace a lost one, because with two faults the terms of a mask's change leak.
+pub const MAX_OPERATORS: usize = 6;
 
 /// A set of operators, whose indices start at 0.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

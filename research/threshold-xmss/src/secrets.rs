@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 use crate::bytes::{Secret, derive, expand};
 use crate::channel::Keyring;
 use crate::error::Error;
-use crate::operators::{MAX_OPERATORS, OperatorSet};
+use crate::operators::{MAX_OPERATORS, MIN_OPERATORS, OperatorSet};
 use crate::scheme::{Hasher, Leaf, Scheme};
 
 /// The public name of one distribution of seeds.
@@ -51,9 +51,9 @@ impl Generation {
         qbft::quorum(self.operators)
     }
 
-    /// The names of all terms. Two or three operators tolerate no fault, but none of them may hold the whole key.
+    /// The names of all terms.
     pub(crate) fn terms(&self) -> Vec<OperatorSet> {
-        self.operators().subsets(self.faults().max(1))
+        self.operators().subsets(self.faults())
     }
 }
 
@@ -76,9 +76,9 @@ impl Secrets {
     /// This function stands in for a ceremony. **Whoever knows `entropy` holds all keys.**
     ///
     /// # Errors
-    /// The cluster has fewer than 2 or more than [`MAX_OPERATORS`] operators.
+    /// The cluster has fewer than [`MIN_OPERATORS`] or more than [`MAX_OPERATORS`] operators.
     pub fn distribute(entropy: &[u8; 32], operators: usize) -> Result<Vec<Secrets>, Error> {
-        if !(2..=MAX_OPERATORS).contains(&operators) {
+        if !(MIN_OPERATORS..=MAX_OPERATORS).contains(&operators) {
             return Err(Error::WrongOperators);
         }
         let id = derive(entropy, "first generation", &[&[operators as u8]]);

@@ -129,7 +129,7 @@ pub struct Dealer {
 }
 
 impl Dealer {
-    /// The dealer with the seeds of these operators. Any f + 1 operators suffice, and two if f is 0.
+    /// The dealer with the seeds of these operators. Any f + 1 operators suffice.
     ///
     /// # Errors
     /// The secrets belong to different generations, or lack a seed.

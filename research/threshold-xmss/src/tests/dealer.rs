@@ -8,14 +8,14 @@ use crate::secrets::mask_term;
 use crate::{Dealer, Error, Leaf, RootBuilder, Scheme, Secrets, Tree};
 
 #[test]
-fn any_f_operators_lack_a_seed_and_any_more_hold_all() {
-    for (operators, lacking) in [(2, 1), (3, 1), (4, 1), (5, 1), (6, 1), (7, 2), (10, 3)] {
+fn each_operator_lacks_a_seed_and_any_two_hold_all() {
+    for operators in 4..=6 {
         let secrets = Fixture::new(SMALL, operators, 1).secrets;
-        for size in [lacking, lacking + 1] {
+        for size in [1, 2] {
             for coalition in secrets[0].generation().operators().subsets(size) {
                 let pooled: Vec<Secrets> =
                     coalition.iter().map(|operator| secrets[operator].clone()).collect();
-                assert_eq!(Dealer::new(&pooled).is_ok(), size > lacking, "{coalition:?} of {operators}");
+                assert_eq!(Dealer::new(&pooled).is_ok(), size == 2, "{coalition:?} of {operators}");
             }
         }
     }
@@ -23,7 +23,7 @@ fn any_f_operators_lack_a_seed_and_any_more_hold_all() {
 
 #[test]
 fn clusters_of_other_sizes_and_mixed_generations_are_refused() {
-    for operators in [0, 1, 11, usize::MAX] {
+    for operators in [0, 1, 2, 3, 7, 10, usize::MAX] {
         assert_eq!(Secrets::distribute(&entropy(1), operators).err(), Some(Error::WrongOperators));
     }
     let mixed = [Fixture::new(SMALL, 4, 1).secrets.remove(0), Fixture::new(SMALL, 4, 2).secrets.remove(1)];

@@ -21,7 +21,7 @@ fn receive(fixture: &Fixture, envelope: Envelope) -> Vec<Output> {
 
 #[test]
 fn a_vote_with_any_field_changed_is_ignored() {
-    for operators in [4, 5, 7] {
+    for operators in [4, 5, 6] {
         let fixture = Fixture::new(SMALL, operators, 1);
         let vote = vote(&fixture, 1);
         assert_eq!(receive(&fixture, vote.clone()), []);
@@ -84,7 +84,7 @@ fn an_authentic_vote_of_the_wrong_length_names_its_sender() {
 
 #[test]
 fn liars_do_not_change_the_randomizer() {
-    for operators in [4, 5, 7] {
+    for operators in [4, 5, 6] {
         let fixture = Fixture::new(SMALL, operators, 1);
         let randomizer = |liars| {
             let mut keepers = Keepers::new(&fixture);
@@ -111,7 +111,7 @@ fn a_top_leaf_signs_only_one_root_of_its_own_tree() {
 
 #[test]
 fn votes_for_a_chosen_root_make_no_keeper_vote() {
-    for operators in [4, 5, 7] {
+    for operators in [4, 5, 6] {
         let fixture = Fixture::new(SMALL, operators, 1);
         let mut keeper = new_keeper(&fixture.secrets[0], &fixture.hasher);
         let subject = Subject::Vote { leaf: Leaf::top(1), message: vec![9; 16] };

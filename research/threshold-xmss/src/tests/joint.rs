@@ -80,13 +80,6 @@ fn any_four_of_four_to_six_operators_get_the_dealers_bytes() {
 }
 
 #[test]
-fn seven_operators_get_the_dealers_bytes() {
-    for scheme in BOTH_SCHEMES {
-        assert_equals_the_dealer(&Fixture::new(scheme, 7, 1), OperatorSet::all(7));
-    }
-}
-
-#[test]
 fn a_leaf_of_november_takes_73_rounds_and_under_1_3_megabytes_from_each_of_four() {
     let run = assert_equals_the_dealer(&Fixture::new(Scheme::NOVEMBER_2026, 4, 1), OperatorSet::all(4));
     assert_eq!(run.sent.iter().map(round_of).max(), Some(72));
@@ -123,9 +116,9 @@ pub(super) fn assert_wrong_bit_aborts(
 
 #[test]
 fn one_wrong_bit_of_a_value_or_a_hash_aborts_in_the_same_round() {
-    for (operators, rounds) in [(4, &[0, 1, 23, 24, 71, 72][..]), (7, &[1])] {
+    for (operators, rounds) in [(4, &[0, 1, 23, 24, 71, 72][..]), (6, &[1])] {
         let fixture = Fixture::new(ONE_CHAIN, operators, 1);
-        let participants = OperatorSet::all(operators);
+        let participants = OperatorSet::all(4);
         let leaves = [Leaf::top(0)];
         let honest = run(&fixture, participants, &leaves, |envelope| envelope).sent;
         let targets = honest
@@ -137,6 +130,23 @@ fn one_wrong_bit_of_a_value_or_a_hash_aborts_in_the_same_round() {
             }
         }
     }
+}
+
+#[test]
+fn a_liar_stops_a_refill_without_being_named_and_five_operators_go_on_without_it() {
+    let fixture = Fixture::new(ONE_CHAIN, 5, 1);
+    let lie_to_one_peer = |envelope: Envelope| {
+        if envelope.sender == 0 && envelope.recipient == 3 {
+            return reseal(&fixture, &envelope, |content| content.fill(0));
+        }
+        envelope
+    };
+    let results = run(&fixture, OperatorSet::all(4), &[Leaf::top(0)], lie_to_one_peer).results;
+    assert_eq!(results.len(), 1, "the other participants only see operator 3 fall silent");
+    let Err(Error::Mismatch { suspects, .. }) = results[&3] else { panic!("the lie passes") };
+    assert!(suspects.contains(0));
+    assert_eq!(suspects.count(), 2);
+    assert_equals_the_dealer(&fixture, OperatorSet::all(5).without(0));
 }
 
 #[test]
@@ -163,15 +173,8 @@ fn other_sets_of_participants_and_leaves_are_refused() {
         let participants = OperatorSet::new(participants.iter().copied()).expect("few operators");
         Joint::start(&fixture.secrets[0], &fixture.hasher, participants, leaves).err()
     };
-    let sets: [(usize, &[usize]); 7] = [
-        (3, &[0]),
-        (4, &[0, 1, 2]),
-        (4, &[0, 1, 2, 4]),
-        (5, &[0, 1, 2, 3, 4]),
-        (5, &[1, 2, 3, 4]),
-        (7, &[0, 1, 2, 3]),
-        (8, &[0, 1, 2, 3, 4, 5, 6]),
-    ];
+    let sets: [(usize, &[usize]); 4] =
+        [(4, &[0, 1, 2]), (4, &[0, 1, 2, 4]), (5, &[0, 1, 2, 3, 4]), (5, &[1, 2, 3, 4])];
     for (operators, participants) in sets {
         assert_eq!(start(operators, participants, &[Leaf::top(0)]), Some(Error::WrongOperators));
     }

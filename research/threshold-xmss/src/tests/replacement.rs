@@ -178,14 +178,9 @@ fn a_silent_leaver_and_a_second_fault_hold_up_four_operators_until_one_returns()
 }
 
 #[test]
-fn only_four_to_six_operators_can_replace_one() {
-    for (operators, newcomer) in [(3, 0), (7, 0), (4, 4)] {
-        let generation = *Fixture::new(SMALL, operators, 1).secrets[0].generation();
-        assert_eq!(
-            Successor::distribute(&entropy(2), &generation, newcomer).err(),
-            Some(Error::WrongOperators)
-        );
-    }
+fn a_newcomer_takes_only_an_index_of_the_cluster() {
+    let generation = *Fixture::new(SMALL, 4, 1).secrets[0].generation();
+    assert_eq!(Successor::distribute(&entropy(2), &generation, 4).err(), Some(Error::WrongOperators));
 }
 
 #[test]

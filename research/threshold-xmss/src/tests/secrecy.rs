@@ -37,8 +37,8 @@ fn received_values_depend_on_the_lacking_seed(operators: usize) -> bool {
         for sender in outsiders.iter() {
             let mut changed = fixture.secrets[sender].clone();
             changed.seeds.insert(*coalition, entropy(9).into());
-            // After 18 rounds every sender and every term has had its turn, also among seven.
-            for round in 0..18 {
+            // After four rounds every sender and every term has had its turn.
+            for round in 0..4 {
                 let before = sent_values(&plan, &fixture.secrets[sender], round);
                 let after = sent_values(&plan, &changed, round);
                 for ((transfer, one), (_, other)) in before.iter().zip(&after) {
@@ -57,14 +57,14 @@ fn received_values_depend_on_the_lacking_seed(operators: usize) -> bool {
 
 #[test]
 fn all_that_f_operators_receive_depends_on_the_seed_that_they_lack() {
-    for operators in [4, 5, 7] {
+    for operators in [4, 5, 6] {
         assert!(received_values_depend_on_the_lacking_seed(operators), "{operators} operators");
     }
 }
 
 #[test]
 fn missing_pads_leave_the_results_correct_and_are_caught() {
-    for operators in [4, 5, 7] {
+    for operators in [4, 5, 6] {
         with_bug(Bug::MissingPads, || {
             assert_equals_the_dealer(&Fixture::new(ONE_CHAIN, operators, 1), first_participants(operators));
             assert!(!received_values_depend_on_the_lacking_seed(operators), "{operators} operators");
@@ -74,8 +74,8 @@ fn missing_pads_leave_the_results_correct_and_are_caught() {
 
 #[test]
 fn no_pad_repeats_within_or_between_computations() {
-    // Each of 72 rounds has a pad for each group and all but one of its common terms.
-    for (operators, pads_in_a_round) in [(4, 6), (5, 6), (7, 35 * 5)] {
+    // Each of 72 rounds has a pad for each of the six groups.
+    for operators in 4..=6 {
         let fixture = Fixture::new(ONE_CHAIN, operators, 1);
         let with_key = |scheme, validator| {
             let hasher = fixture.secrets[0].generation().new_key(scheme, validator).expect("a valid table");
@@ -96,6 +96,6 @@ fn no_pad_repeats_within_or_between_computations() {
         for (fixture, participants, leaves) in &computations {
             all_pads.extend(record_pads(|| drop(run(fixture, *participants, leaves, |envelope| envelope))));
         }
-        assert_eq!(all_pads.len(), computations.len() * 72 * pads_in_a_round, "{operators} operators");
+        assert_eq!(all_pads.len(), computations.len() * 72 * 6, "{operators} operators");
     }
 }

@@ -1,4 +1,4 @@
-//! Seeded worlds of four, five and seven operators. A failure names its size and its seed.
+//! Seeded worlds of four, five and six operators. A failure names its size and its seed.
 
 mod making;
 mod signing;
@@ -7,7 +7,7 @@ use self::signing::{Counts, Crash, Violation, World};
 use super::signing::some_split_opens_twice;
 use crate::probe::{Bug, with_bug};
 
-const SIZES: [usize; 3] = [4, 5, 7];
+const SIZES: [usize; 3] = [4, 5, 6];
 
 fn assert_worlds_sign_safely(operators: usize, seeds: std::ops::Range<u64>) {
     let mut counts = Counts::default();
@@ -22,7 +22,7 @@ fn assert_worlds_sign_safely(operators: usize, seeds: std::ops::Range<u64>) {
         [writes, crashes, restores, refusals, lies, forgeries, openings].iter().all(|count| *count > 10),
         "{counts:?}"
     );
-    assert_eq!(openings_across_a_handover > 0, operators < 7, "{counts:?}");
+    assert!(openings_across_a_handover > 0, "{counts:?}");
 }
 
 fn first_violation(operators: usize) -> Option<Violation> {
@@ -53,8 +53,8 @@ fn five_operators_never_open_a_leaf_twice() {
 }
 
 #[test]
-fn seven_operators_never_open_a_leaf_twice() {
-    assert_worlds_sign_safely(7, 0..30);
+fn six_operators_never_open_a_leaf_twice() {
+    assert_worlds_sign_safely(6, 0..30);
 }
 
 #[test]
@@ -69,8 +69,8 @@ fn a_crash_at_each_write_of_five_operators_is_safe() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_crash_at_each_write_of_seven_operators_is_safe() {
-    assert_a_crash_at_each_write_is_safe(7, 1);
+fn a_crash_at_each_write_of_six_operators_is_safe() {
+    assert_a_crash_at_each_write_is_safe(6, 1);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Keepers with disks, behind hostile nodes. Among four and five, an operator is replaced while signatures are under way.
+//! Keepers with disks, behind hostile nodes. An operator is replaced while signatures are under way.
 //!
 //! The nodes ask for two messages at each leaf, and lose, repeat, reorder and forge envelopes. Any keeper can crash. In each
 //! generation, f operators lie, restore old ledgers or die. At the end the network calms down, and one more leaf must sign.
@@ -148,10 +148,8 @@ impl World {
         };
         let stock = [top, bottom].concat();
         world.add_generation(&fixture, &stock);
-        if operators < 7 {
-            let next = fixture.next(newcomer, 0);
-            world.add_generation(&next, &carry_over(&fixture, &next, &stock, &mut Some)[&newcomer]);
-        }
+        let next = fixture.next(newcomer, 0);
+        world.add_generation(&next, &carry_over(&fixture, &next, &stock, &mut Some)[&newcomer]);
         world
     }
 
