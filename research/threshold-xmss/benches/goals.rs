@@ -1,6 +1,6 @@
 //! Traffic, processor time and memory with November's table, and the search beside `py-lean-pq`. Needs Linux and `.ci/xmss-oracle`.
 //!
-//! An argument selects one part: `leaves`, `signatures` or `search`.
+//! An argument selects one part: `leaves`, `shapes`, `signatures` or `search`.
 
 #![allow(clippy::print_stdout, reason = "the benchmark prints its figures")]
 
@@ -28,8 +28,12 @@ const SEARCHES: u32 = 40;
 fn main() {
     let selected = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     // The peak of memory never falls, so the part that reads it comes first.
-    let parts: [(&str, fn()); 3] =
-        [("leaves", measure_leaves), ("signatures", measure_signatures), ("search", measure_search)];
+    let parts: [(&str, fn()); 4] = [
+        ("leaves", measure_leaves),
+        ("shapes", measure_shapes),
+        ("signatures", measure_signatures),
+        ("search", measure_search),
+    ];
     for (name, measure) in parts {
         if selected.as_deref().is_none_or(|selected| selected == name) {
             measure();
@@ -63,6 +67,29 @@ fn measure_leaves() {
         costs.processor_time / LEAVES,
         load()
     );
+}
+
+/// The costs of a leaf with November's table, and with both guesses at December's.
+fn measure_shapes() {
+    let shapes = [
+        ("November", SCHEME),
+        ("one layer", Scheme::GUESS_WITH_ONE_LAYER),
+        ("long chains", Scheme::GUESS_WITH_LONG_CHAINS),
+    ];
+    let leaves: Vec<Leaf> = (0..MAX_CHUNK_LEAVES as u32).map(Leaf::bottom).collect();
+    for (name, scheme) in shapes {
+        let mut cluster = Cluster::new(scheme);
+        cluster.make_chunk(&leaves);
+        let costs = highest(&cluster.network.take_costs());
+        println!(
+            "{name}: {} bytes sent, {:.2?} and {} bytes stored for each leaf, in {} rounds (load {})",
+            costs.sent_bytes / leaves.len(),
+            costs.processor_time / leaves.len() as u32,
+            scheme.stored_bytes(),
+            costs.message_delays,
+            load()
+        );
+    }
 }
 
 fn measure_signatures() {

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from keyed_blake3 import keyed_blake3
 
-PROTOCOL = b"phalanx threshold-xmss 2"
+PROTOCOL = b"phalanx threshold-xmss 3"
 OPERATORS = range(4)
 NEWCOMER = 3
 LEAVER = 4
@@ -24,6 +24,7 @@ CHAINS = 5
 DIGIT_BITS = 3
 ZERO_BITS = 3
 TARGET_SUM = 18
+LAYERS = 2
 HEIGHT = 7
 STEPS = 2**DIGIT_BITS - 1
 # The first leaf of tree 1.
@@ -95,7 +96,7 @@ FIRST = Generation(FIRST_ENTROPY, derive(FIRST_ENTROPY, "first generation", byte
 SECOND_ENTROPY = bytes([2] * 32)
 SECOND = Generation(SECOND_ENTROPY, derive(SECOND_ENTROPY, "next generation", FIRST.name, bytes([NEWCOMER])))
 PARAMETER = derive(FIRST.name, "public parameter", little_endian(VALIDATOR, 4), length=HASH_BYTES)
-SIZES = [HASH_BYTES, len(MESSAGE), CHAINS, DIGIT_BITS, ZERO_BITS, TARGET_SUM, HEIGHT]
+SIZES = [HASH_BYTES, len(MESSAGE), CHAINS, DIGIT_BITS, ZERO_BITS, TARGET_SUM, LAYERS, HEIGHT]
 KEY = struct.pack(f"<B{len(SIZES)}H", SHA3_PADDING, *SIZES) + PARAMETER
 LEAF = address(LEAF_ADDRESS)
 

@@ -5,7 +5,7 @@
 use zeroize::Zeroizing;
 
 /// Changes whenever a mask, a pad or a message is computed differently.
-const PROTOCOL: &str = "phalanx threshold-xmss 2";
+const PROTOCOL: &str = "phalanx threshold-xmss 3";
 
 /// A seed or a channel key.
 pub(crate) type Secret = Zeroizing<[u8; 32]>;

@@ -8,6 +8,9 @@ pub enum Error {
     /// The caller's table of sizes is outside the limits that its fields state.
     #[error("the table of sizes is outside its limits")]
     InvalidScheme,
+    /// The caller's table has one layer. A ledger protects a key by rationing its bottom trees, which needs two.
+    #[error("a keeper needs a table with two layers")]
+    OneLayer,
     /// The caller has passed a parameter, a message or a hash of another length than the scheme's.
     #[error("a value has another length than the scheme states")]
     WrongLength,

@@ -40,10 +40,13 @@ impl Keeper {
     /// A keeper that starts with the last ledger that was durably written, or with a new one.
     ///
     /// # Errors
-    /// The ledger belongs to another generation than the secrets.
+    /// The ledger belongs to another generation than the secrets, or its table has only one layer.
     pub fn new(secrets: Secrets, ledger: Ledger) -> Result<Keeper, Error> {
         if ledger.generation != *secrets.generation() {
             return Err(Error::WrongGeneration);
+        }
+        if ledger.hasher.scheme().layers == 1 {
+            return Err(Error::OneLayer);
         }
         Ok(Keeper {
             secrets,

@@ -75,7 +75,7 @@ impl Kind {
     fn of(scheme: &Scheme, leaf: Leaf) -> Kind {
         match leaf.layer {
             Layer::Top => Kind::Top,
-            Layer::Bottom if leaf.index >> scheme.height == 0 => Kind::FirstTree,
+            Layer::Bottom if leaf.ancestor(scheme.height) == 0 => Kind::FirstTree,
             Layer::Bottom => Kind::Duty,
         }
     }

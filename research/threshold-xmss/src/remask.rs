@@ -139,7 +139,7 @@ impl Remask {
 impl Drop for Remask {
     fn drop(&mut self) {
         for content in self.halves.values_mut().chain(self.copies.values_mut()) {
-            content.zeroize();
+            content.as_mut_slice().zeroize();
         }
     }
 }

@@ -50,7 +50,7 @@ impl RootBuilder {
         let mut level = 0;
         while let Some(left) = self.waiting[level as usize].take() {
             level += 1;
-            node = self.hasher.node(leaf.layer, level, leaf.index >> level, &left, &node);
+            node = self.hasher.node(leaf.layer, level, leaf.ancestor(level), &left, &node);
         }
         self.waiting[level as usize] = Some(node);
         self.leaves += 1;
@@ -67,7 +67,7 @@ impl RootBuilder {
         // The subtree that holds the last leaf, as soon as that subtree is not full.
         let mut partial: Option<Digest> = None;
         for level in 0..scheme.height {
-            let parent = last.index >> (level + 1);
+            let parent = last.ancestor(level + 1);
             let (left, right) = match (self.waiting[level as usize].take(), partial) {
                 (Some(left), Some(right)) => (left, right),
                 (Some(left), None) | (None, Some(left)) => {

@@ -43,7 +43,7 @@ impl HashFunction {
     }
 }
 
-/// The table of a signature scheme with two layers of trees.
+/// The table of a signature scheme with one or two layers of trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scheme {
     /// The hash of chains, trees and messages.
@@ -54,13 +54,15 @@ pub struct Scheme {
     pub message_bytes: usize,
     /// The chains of a leaf. Their digits and the zero bits must fit into a hash.
     pub chains: usize,
-    /// The bits of a codeword's digit: 1 to 3.
+    /// The bits of a codeword's digit: 1 to 4.
     pub digit_bits: usize,
     /// The bits after the digits that must be zero in a codeword: at most 24.
     pub zero_bits: usize,
     /// The sum of a codeword's digits. The search takes very long if that sum is improbable.
     pub target_sum: usize,
-    /// The height of each of the two layers: 2 to 16.
+    /// The layers of trees: 1 or 2. With one layer, bottom tree 0 is the only tree, and its root is in the public key.
+    pub layers: u32,
+    /// The height of each layer: at least 2, and at most 32 for all layers together.
     pub height: u32,
 }
 
@@ -74,14 +76,38 @@ impl Scheme {
         digit_bits: 2,
         zero_bits: 12,
         target_sum: 106,
+        layers: 2,
         height: 16,
+    };
+
+    /// A guess at EIP-8394, which fits its keys of 36 bytes and its signatures of 1,894 bytes. It serves only to measure costs.
+    ///
+    /// The draft's hash and sum are unknown, so this table has November's hash and the most probable sum.
+    pub const GUESS_WITH_ONE_LAYER: Scheme = Scheme {
+        hash_bytes: 18,
+        chains: 72,
+        zero_bits: 0,
+        target_sum: 108,
+        layers: 1,
+        height: 32,
+        ..Scheme::NOVEMBER_2026
+    };
+
+    /// A second guess at EIP-8394, with chains of 15 steps. Its signatures are one hash longer than the draft's.
+    pub const GUESS_WITH_LONG_CHAINS: Scheme = Scheme {
+        hash_bytes: 18,
+        chains: 36,
+        digit_bits: 4,
+        zero_bits: 0,
+        target_sum: 270,
+        ..Scheme::NOVEMBER_2026
     };
 
     /// An insecure table with few chains, for quick tests.
     pub const SMALL_FOR_TESTS: Scheme =
         Scheme { chains: 6, zero_bits: 4, target_sum: 9, height: 8, ..Scheme::NOVEMBER_2026 };
 
-    /// An insecure table that differs from November's in every field, so that tests find a size that is fixed elsewhere.
+    /// An insecure table that differs from November's in all but its layers, so that tests find a size that is fixed elsewhere.
     pub const WIDE_FOR_TESTS: Scheme = Scheme {
         function: HashFunction::Sha3_256,
         hash_bytes: 20,
@@ -90,6 +116,7 @@ impl Scheme {
         digit_bits: 3,
         zero_bits: 3,
         target_sum: 18,
+        layers: 2,
         height: 7,
     };
 
@@ -100,7 +127,12 @@ impl Scheme {
 
     /// The bytes of a whole signature.
     pub const fn signature_bytes(&self) -> usize {
-        size_of::<u32>() + 2 * self.hash_bytes * (1 + self.chains + self.height as usize)
+        size_of::<u32>() + self.layers as usize * self.layer_signature_bytes()
+    }
+
+    /// The bytes of one layer's randomizer, chain values and path.
+    pub(crate) const fn layer_signature_bytes(&self) -> usize {
+        self.hash_bytes * (1 + self.chains + self.height as usize)
     }
 
     /// The bytes of a leaf's stored form.
@@ -117,7 +149,8 @@ impl Scheme {
     /// Whether the trees have a place for this leaf.
     pub(crate) fn contains(&self, leaf: Leaf) -> bool {
         let index_bits = match leaf.layer {
-            Layer::Bottom => 2 * self.height,
+            Layer::Bottom => self.layers * self.height,
+            Layer::Top if self.layers == 1 => return false,
             Layer::Top => self.height,
         };
         u64::from(leaf.index) >> index_bits == 0
@@ -127,9 +160,10 @@ impl Scheme {
     fn is_valid(&self) -> bool {
         (16..=32).contains(&self.hash_bytes)
             && (1..=48).contains(&self.message_bytes)
-            && (1..=3).contains(&self.digit_bits)
+            && (1..=4).contains(&self.digit_bits)
             && (1..=256).contains(&self.chains)
-            && (2..=16).contains(&self.height)
+            && (1..=2).contains(&self.layers)
+            && (2..=32 / self.layers).contains(&self.height)
             && self.zero_bits <= 24
             && self.chains * self.digit_bits + self.zero_bits <= 8 * self.hash_bytes
             && self.target_sum <= self.chains * self.steps()
@@ -171,6 +205,11 @@ impl Leaf {
         Leaf { layer: Layer::Top, index }
     }
 
+    /// The index of the node that lies `level` levels above this leaf.
+    pub(crate) const fn ancestor(self, level: u32) -> u32 {
+        self.index.unbounded_shr(level)
+    }
+
     /// The leaf as a part of a label.
     pub(crate) fn to_bytes(self) -> [u8; ADDRESS_BYTES] {
         address(Purpose::Leaf, 0, self.layer, 0, self.index)
@@ -193,7 +232,8 @@ fn address(purpose: Purpose, position: usize, layer: Layer, level: u32, index: u
     let mut address = [0; ADDRESS_BYTES];
     address[..4].copy_from_slice(&index.to_le_bytes());
     address[4..7].copy_from_slice(&flagged_level.to_le_bytes()[..3]);
-    address[7] = purpose as u8 + 32 * position as u8;
+    // November's address has room for eight positions. Longer chains carry into the next byte, which is otherwise zero.
+    address[7..9].copy_from_slice(&(purpose as u16 + 32 * position as u16).to_le_bytes());
     address
 }
 
@@ -238,10 +278,20 @@ impl Hasher {
 
     /// The key as a part of a label. It names the whole table, so that two drafts never share a mask or a pad.
     pub(crate) fn label(&self) -> Vec<u8> {
-        let Scheme { function, hash_bytes, message_bytes, chains, digit_bits, zero_bits, target_sum, height } =
-            self.scheme;
+        let Scheme {
+            function,
+            hash_bytes,
+            message_bytes,
+            chains,
+            digit_bits,
+            zero_bits,
+            target_sum,
+            layers,
+            height,
+        } = self.scheme;
         let mut label = vec![function.first_padding_byte()];
-        for size in [hash_bytes, message_bytes, chains, digit_bits, zero_bits, target_sum, height as usize] {
+        let leaf_sizes = [hash_bytes, message_bytes, chains, digit_bits, zero_bits, target_sum];
+        for size in leaf_sizes.into_iter().chain([layers as usize, height as usize]) {
             label.extend((size as u16).to_le_bytes());
         }
         label.extend(&self.parameter);

@@ -47,10 +47,11 @@ pub fn public_key(hasher: &Hasher, top_root: &[u8]) -> Vec<u8> {
     [top_root, hasher.parameter()].concat()
 }
 
-/// The bytes of the signature at the bottom leaf `index`. The top layer's part signs the root of that leaf's tree.
-pub fn encode_signature(index: u32, bottom: &LayerSignature, top: &LayerSignature) -> Vec<u8> {
+/// The bytes of the signature at the bottom leaf `index`, from the bottom layer's part upward. The top layer's
+/// part signs the root of that leaf's tree.
+pub fn encode_signature(index: u32, layers: &[&LayerSignature]) -> Vec<u8> {
     let mut bytes = index.to_le_bytes().to_vec();
-    for layer in [bottom, top] {
+    for layer in layers {
         bytes.extend(&layer.randomizer);
         bytes.extend(layer.chain_values.concat());
         bytes.extend(layer.path.concat());
@@ -70,10 +71,13 @@ pub fn verify(scheme: Scheme, public_key: &[u8], message: &[u8], signature: &[u8
     if !scheme.contains(leaf) {
         return false;
     }
-    let (bottom, top) = layers.split_at(layers.len() / 2);
+    let (bottom, top) = layers.split_at(scheme.layer_signature_bytes());
     let Some(bottom_root) = LayerSignature::decode(&scheme, bottom).root(&hasher, leaf, message) else {
         return false;
     };
-    let top_leaf = Leaf::top(leaf.index >> scheme.height);
+    if scheme.layers == 1 {
+        return bottom_root == top_root;
+    }
+    let top_leaf = Leaf::top(leaf.ancestor(scheme.height));
     LayerSignature::decode(&scheme, top).root(&hasher, top_leaf, &bottom_root).as_deref() == Some(top_root)
 }

@@ -18,12 +18,16 @@ impl Tree {
     /// # Errors
     /// The scheme has no such tree, or a tree has no such place.
     pub fn leaf(self, scheme: &Scheme, offset: u32) -> Result<Leaf, Error> {
-        if !scheme.contains(Leaf::top(offset)) {
+        if u64::from(offset) >> scheme.height != 0 {
             return Err(Error::WrongLeaves);
         }
         let leaf = match self {
             Tree::Top => Leaf::top(offset),
-            Tree::Bottom(number) => Leaf::bottom((u32::from(number) << scheme.height) | offset),
+            Tree::Bottom(number) => {
+                let first_index =
+                    u32::try_from(u64::from(number) << scheme.height).or(Err(Error::WrongLeaves))?;
+                Leaf::bottom(first_index | offset)
+            }
         };
         if !scheme.contains(leaf) {
             return Err(Error::WrongLeaves);
@@ -48,7 +52,7 @@ impl SparseTree {
     /// There is no leaf, the tree has no place for all leaves, or a hash has the wrong length.
     pub fn new(hasher: &Hasher, tree: Tree, leaf_hashes: Vec<Digest>) -> Result<SparseTree, Error> {
         let scheme = hasher.scheme();
-        if leaf_hashes.is_empty() || leaf_hashes.len() > 1 << scheme.height {
+        if leaf_hashes.is_empty() || leaf_hashes.len() as u64 > 1 << scheme.height {
             return Err(Error::WrongLeaves);
         }
         if leaf_hashes.iter().any(|hash| hash.len() != scheme.hash_bytes) {
@@ -57,7 +61,7 @@ impl SparseTree {
         let first_leaf = tree.leaf(scheme, 0)?;
         let mut sparse = SparseTree { hasher: hasher.clone(), first_leaf, levels: vec![leaf_hashes] };
         for level in 0..scheme.height {
-            let first_parent = first_leaf.index >> (level + 1);
+            let first_parent = first_leaf.ancestor(level + 1);
             let parent_count = sparse.levels[level as usize].len().div_ceil(2) as u32;
             let mut parents = Vec::new();
             for offset in 0..parent_count {
@@ -86,7 +90,7 @@ impl SparseTree {
             return Err(Error::WrongLeaves);
         }
         let levels = 0..self.hasher.scheme().height;
-        Ok(levels.map(|level| self.node(level, (leaf.index >> level) ^ 1)).collect())
+        Ok(levels.map(|level| self.node(level, leaf.ancestor(level) ^ 1)).collect())
     }
 
     fn layer(&self) -> Layer {
@@ -94,7 +98,7 @@ impl SparseTree {
     }
 
     fn node(&self, level: u32, index: u32) -> Digest {
-        let offset = index - (self.first_leaf.index >> level);
+        let offset = index - self.first_leaf.ancestor(level);
         match self.levels[level as usize].get(offset as usize) {
             Some(node) => node.clone(),
             None => self.hasher.filler(self.layer(), level, index),

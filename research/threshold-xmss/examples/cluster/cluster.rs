@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use threshold_xmss::{
-    Age, Hasher, Input, Joint, Keeper, LayerSignature, Leaf, Ledger, MAX_CHUNK_LEAVES, Opened, Output,
-    Remask, RootBuilder, Scheme, Secrets, SparseTree, StockCopy, StoredLeaf, Successor, Tree,
+    Age, Envelope, Hasher, Input, Joint, Keeper, LayerSignature, Leaf, Ledger, MAX_CHUNK_LEAVES, Opened,
+    Output, Remask, RootBuilder, Scheme, Secrets, SparseTree, StockCopy, StoredLeaf, Successor, Tree,
     encode_signature, public_key, verify,
 };
 
@@ -33,12 +33,19 @@ impl Cluster {
     pub(crate) fn new(scheme: Scheme) -> Cluster {
         let secrets = Secrets::distribute(&[1; 32], OPERATORS).expect("four operators are supported");
         let hasher = secrets[0].generation().new_key(scheme, VALIDATOR).expect("the table is valid");
-        let keepers = secrets.iter().map(|secrets| new_keeper(secrets, &hasher)).collect();
         let network = Network::new(OPERATORS + 1);
-        Cluster { network, hasher, secrets, keepers, top: Vec::new(), bottom: Vec::new(), certificate: None }
+        Cluster {
+            network,
+            hasher,
+            secrets,
+            keepers: Vec::new(),
+            top: Vec::new(),
+            bottom: Vec::new(),
+            certificate: None,
+        }
     }
 
-    /// Makes the top tree and tree 0 without a dealer.
+    /// Makes the top tree and tree 0 without a dealer, and starts the keepers.
     pub(crate) fn make_key(&mut self, top_leaves: u32, bottom_leaves: u32) {
         let leaves: Vec<Leaf> =
             (0..top_leaves).map(Leaf::top).chain((0..bottom_leaves).map(Leaf::bottom)).collect();
@@ -47,6 +54,7 @@ impl Cluster {
             self.top.extend(stock);
         }
         self.bottom = self.top.split_off(top_leaves as usize);
+        self.keepers = self.secrets.iter().map(|secrets| new_keeper(secrets, &self.hasher)).collect();
     }
 
     pub(crate) fn make_chunk(&mut self, leaves: &[Leaf]) -> Vec<StoredLeaf> {
@@ -91,7 +99,7 @@ impl Cluster {
         let bottom =
             opened.combine(&self.hasher, &self.bottom[index as usize], &self.tree(FIRST_TREE, &self.bottom));
         let certificate = self.certificate.as_ref().expect("the tree is certified");
-        let signature = encode_signature(index, &bottom.expect("the bottom layer verifies"), certificate);
+        let signature = encode_signature(index, &[&bottom.expect("the bottom layer verifies"), certificate]);
         assert!(verify(*self.hasher.scheme(), &self.public_key(), message, &signature));
         signature
     }
@@ -101,9 +109,14 @@ impl Cluster {
         let next = Successor::distribute(&[2; 32], self.secrets[0].generation(), newcomer)
             .expect("four operators are supported");
         let stock = [&self.top[..], &self.bottom].concat();
+        // The halves depend on no other envelope, so leaver and newcomer send them all at once.
+        for chunk in stock.chunks(MAX_CHUNK_LEAVES) {
+            self.send_halves(&next, newcomer, chunk);
+        }
+        let mut arrived_halves = Vec::new();
         let mut moved = Vec::new();
         for chunk in stock.chunks(MAX_CHUNK_LEAVES) {
-            moved.extend(self.carry_over(&next, newcomer, chunk));
+            moved.extend(self.carry_over(&next, newcomer, chunk, &mut arrived_halves));
         }
         self.bottom = moved.split_off(self.top.len());
         self.top = moved;
@@ -119,27 +132,44 @@ impl Cluster {
         self.secrets = next.secrets;
     }
 
-    fn carry_over(&mut self, next: &Successor, newcomer: usize, stock: &[StoredLeaf]) -> Vec<StoredLeaf> {
-        let mut remasks = BTreeMap::new();
-        for operator in (0..OPERATORS).filter(|operator| *operator != newcomer) {
-            let keys = &next.handover_keys[operator];
-            let start =
-                || Remask::start(&self.secrets[operator], &next.secrets[operator], keys, &self.hasher, stock);
-            let (remask, envelopes) = self.network.work(operator, start).expect("the request is valid");
-            self.network.send(envelopes);
-            remasks.insert(operator, remask);
-        }
+    fn send_halves(&mut self, next: &Successor, newcomer: usize, stock: &[StoredLeaf]) {
         let leaves: Vec<Leaf> = stock.iter().map(StoredLeaf::leaf).collect();
         for (party, secrets) in [(LEAVER, &self.secrets[newcomer]), (newcomer, &next.secrets[newcomer])] {
             let send = || Remask::send_halves(secrets, &next.handover_keys[party], &self.hasher, &leaves);
             let envelopes = self.network.work(party, send).expect("the request is valid");
             self.network.send(envelopes);
         }
+    }
+
+    /// Moves one chunk. The operators keep the halves that arrive, because some belong to later chunks.
+    fn carry_over(
+        &mut self,
+        next: &Successor,
+        newcomer: usize,
+        stock: &[StoredLeaf],
+        arrived_halves: &mut Vec<Envelope>,
+    ) -> Vec<StoredLeaf> {
+        let mut remasks = BTreeMap::new();
+        for operator in (0..OPERATORS).filter(|operator| *operator != newcomer) {
+            let keys = &next.handover_keys[operator];
+            let start =
+                || Remask::start(&self.secrets[operator], &next.secrets[operator], keys, &self.hasher, stock);
+            let (mut remask, envelopes) = self.network.work(operator, start).expect("the request is valid");
+            self.network.send(envelopes);
+            for half in arrived_halves.iter().filter(|half| half.recipient == operator) {
+                self.network.work(operator, || remask.receive(half)).expect("nobody lies");
+            }
+            remasks.insert(operator, remask);
+        }
+        let leaves: Vec<Leaf> = stock.iter().map(StoredLeaf::leaf).collect();
         let mut copy =
             StockCopy::new(&next.secrets[newcomer], &self.hasher, &leaves).expect("the request is valid");
         let mut results = BTreeMap::new();
         while let Some(envelope) = self.network.receive() {
             let operator = envelope.recipient;
+            if envelope.sender == LEAVER || envelope.sender == newcomer {
+                arrived_halves.push(envelope.clone());
+            }
             if results.contains_key(&operator) {
                 continue;
             }

@@ -90,6 +90,20 @@ fn a_leaf_of_november_takes_73_rounds_and_under_1_3_megabytes_from_each_of_four(
     }
 }
 
+#[test]
+fn both_guesses_at_december_give_the_dealers_bytes_and_root() {
+    for scheme in [Scheme::GUESS_WITH_ONE_LAYER, Scheme::GUESS_WITH_LONG_CHAINS] {
+        let fixture = Fixture::new(scheme, 4, 1);
+        let tree = Tree::Bottom(0);
+        let dealt = fixture.deal(tree, 1);
+        let run = run(&fixture, OperatorSet::all(4), &leaves_of(&dealt), |envelope| envelope);
+        for operator in 0..4 {
+            assert_eq!(run.results[&operator].as_ref(), Ok(&dealt));
+        }
+        assert_eq!(fixture.root(tree, &dealt).bytes(), fixture.sparse_tree(tree, &dealt).root());
+    }
+}
+
 /// Changes one bit of `target`, and asserts that its recipient stops in that round and suspects the sender.
 pub(super) fn assert_wrong_bit_aborts(
     fixture: &Fixture,

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::fixture::{BOTH_SCHEMES, Fixture, SMALL};
+use super::fixture::{BOTH_SCHEMES, Fixture, SMALL, VALIDATOR};
 use super::keepers::{Keepers, new_keeper, step};
 use crate::{
-    Age, Input, Leaf, OperatorSet, Output, Scheme, Subject, Tree, encode_signature, public_key, verify,
+    Age, Error, Input, Keeper, Leaf, Ledger, OperatorSet, Output, Scheme, Subject, Tree, encode_signature,
+    public_key, verify,
 };
 
 /// Certifies tree 1 and signs at its third leaf. Asserts that each honest operator gets the same valid signature, and names the liars.
@@ -35,7 +36,7 @@ fn assert_signs(fixture: &Fixture, dead: OperatorSet, liars: OperatorSet) {
         let part = keepers.opened(Leaf::bottom(index))[&operator]
             .combine(hasher, &bottom[2], &bottom_tree)
             .expect("a valid part");
-        signatures.insert(encode_signature(index, &part, &certificate));
+        signatures.insert(encode_signature(index, &[&part, &certificate]));
 
         let named = keepers.outputs.iter().filter_map(|(accuser, output)| match output {
             Output::Liar { operator: liar, .. } if *accuser == operator => Some(*liar),
@@ -66,6 +67,19 @@ fn a_table_with_keys_of_40_bytes_and_all_its_chains_signs() {
     let scheme =
         Scheme { hash_bytes: 20, chains: 76, zero_bits: 8, target_sum: 120, ..Scheme::NOVEMBER_2026 };
     assert_signs(&Fixture::new(scheme, 4, 1), OperatorSet::default(), OperatorSet::default().with(2));
+}
+
+#[test]
+fn keepers_sign_with_long_chains() {
+    let fixture = Fixture::new(Scheme::GUESS_WITH_LONG_CHAINS, 4, 1);
+    assert_signs(&fixture, OperatorSet::default(), OperatorSet::default().with(2));
+}
+
+#[test]
+fn a_keeper_refuses_a_table_with_one_layer() {
+    let fixture = Fixture::new(Scheme::GUESS_WITH_ONE_LAYER, 4, 1);
+    let ledger = Ledger::new(fixture.secrets[0].generation(), &fixture.hasher, VALIDATOR);
+    assert_eq!(Keeper::new(fixture.secrets[0].clone(), ledger).err(), Some(Error::OneLayer));
 }
 
 #[test]

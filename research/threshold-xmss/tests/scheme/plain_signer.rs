@@ -21,12 +21,16 @@ pub(crate) fn sign(scheme: Scheme, seed: u64, number: u16, offset: u32) -> Signe
     let hasher = Hasher::new(scheme, &random_bytes(&mut random, scheme.hash_bytes)).expect("a valid table");
     let message = random_bytes(&mut random, scheme.message_bytes);
     let (bottom_root, bottom) = sign_in_tree(&hasher, &mut random, Tree::Bottom(number), offset, &message);
+    if scheme.layers == 1 {
+        let signature = encode_signature(offset, &[&bottom]);
+        return Signed { key: public_key(&hasher, &bottom_root), message, signature };
+    }
     let (top_root, top) = sign_in_tree(&hasher, &mut random, Tree::Top, number.into(), &bottom_root);
     let leaf = Tree::Bottom(number).leaf(&scheme, offset).expect("a real leaf");
     Signed {
         key: public_key(&hasher, &top_root),
         message,
-        signature: encode_signature(leaf.index, &bottom, &top),
+        signature: encode_signature(leaf.index, &[&bottom, &top]),
     }
 }
 

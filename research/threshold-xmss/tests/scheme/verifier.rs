@@ -1,5 +1,7 @@
 //! The verifier and the sparse trees.
 
+use std::collections::BTreeSet;
+
 use sha3::{Digest, Keccak256, Sha3_256};
 use threshold_xmss::{Error, HashFunction, Hasher, Leaf, Scheme, SparseTree, Tree, verify};
 
@@ -26,6 +28,34 @@ fn novembers_keys_have_32_bytes_and_its_signatures_2404() {
 }
 
 #[test]
+fn both_guesses_at_december_verify_with_keys_of_36_bytes() {
+    for (scheme, bytes) in [(Scheme::GUESS_WITH_ONE_LAYER, 1894), (Scheme::GUESS_WITH_LONG_CHAINS, 1912)] {
+        let signed = sign(scheme, 1, 0, 2);
+        assert_eq!(signed.key.len(), 36);
+        assert_eq!(signed.signature.len(), bytes);
+        assert_only_unchanged_verifies(scheme, &signed, |key, message, signature| {
+            verify(scheme, key, message, signature)
+        });
+    }
+}
+
+#[test]
+fn each_step_of_a_long_chain_has_its_own_address() {
+    let hasher = Hasher::new(Scheme::GUESS_WITH_LONG_CHAINS, &[0; 18]).expect("a valid table");
+    let step = |position| hasher.walk_chain(Leaf::bottom(0), 0, &[0; 18], position, position + 1);
+    assert_eq!((0..15).map(step).collect::<BTreeSet<_>>().len(), 15);
+}
+
+#[test]
+fn one_layer_has_one_tree() {
+    let scheme = Scheme::GUESS_WITH_ONE_LAYER;
+    assert_eq!(Tree::Bottom(0).leaf(&scheme, u32::MAX), Ok(Leaf::bottom(u32::MAX)));
+    for tree in [Tree::Top, Tree::Bottom(1)] {
+        assert_eq!(tree.leaf(&scheme, 0), Err(Error::WrongLeaves));
+    }
+}
+
+#[test]
 fn inputs_of_other_lengths_never_verify() {
     let scheme = Scheme::SMALL_FOR_TESTS;
     let Signed { key, message, signature } = sign(scheme, 2, 0, 0);
@@ -44,6 +74,9 @@ fn a_table_outside_its_limits_is_refused() {
         Scheme { digit_bits: 64, ..november },
         Scheme { target_sum: 175, ..november },
         Scheme { height: 17, ..november },
+        Scheme { layers: 0, ..november },
+        Scheme { layers: 3, height: 8, ..november },
+        Scheme { layers: 1, height: 33, ..november },
         Scheme { message_bytes: 49, ..november },
     ] {
         assert_eq!(Hasher::new(scheme, &[0; 16]), Err(Error::InvalidScheme), "{scheme:?}");
