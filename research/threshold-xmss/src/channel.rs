@@ -16,7 +16,7 @@ const MAX_MESSAGE_BYTES: usize = 48;
 
 /// One party's keys for its channels to other parties.
 #[derive(Clone)]
-pub(crate) struct Keyring {
+pub(crate) struct Channels {
     /// The name of the generation for which the keys were drawn.
     pub(crate) generation: [u8; 32],
     pub(crate) owner: usize,
@@ -24,9 +24,9 @@ pub(crate) struct Keyring {
     pub(crate) keys: BTreeMap<usize, Secret>,
 }
 
-impl Keyring {
-    pub(crate) fn new(generation: [u8; 32], owner: usize) -> Keyring {
-        Keyring { generation, owner, keys: BTreeMap::new() }
+impl Channels {
+    pub(crate) fn new(generation: [u8; 32], owner: usize) -> Channels {
+        Channels { generation, owner, keys: BTreeMap::new() }
     }
 }
 
@@ -99,33 +99,33 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// The envelope from the owner of `keyring` to one of its peers.
+    /// The envelope from the owner of `channels` to one of its peers.
     pub(crate) fn seal(
-        keyring: &Keyring,
+        channels: &Channels,
         hasher: &Hasher,
         recipient: usize,
         subject: Subject,
         content: &[u8],
     ) -> Envelope {
-        let key = &keyring.keys[&recipient];
+        let key = &channels.keys[&recipient];
         let mut envelope =
-            Envelope { sender: keyring.owner, recipient, subject, sealed: Vec::new(), tag: [0; 32] };
-        envelope.tag = derive(key, "tag", &[&envelope.header(keyring, hasher), content]);
+            Envelope { sender: channels.owner, recipient, subject, sealed: Vec::new(), tag: [0; 32] };
+        envelope.tag = derive(key, "tag", &[&envelope.header(channels, hasher), content]);
         envelope.sealed = expand(key, "key stream", &[&envelope.tag], content.len());
         xor_into(&mut envelope.sealed, content);
         envelope
     }
 
-    /// The content, if the envelope is authentic, is for the owner of `keyring`, and has `length` bytes.
-    pub(crate) fn open(&self, keyring: &Keyring, hasher: &Hasher, length: usize) -> Result<Vec<u8>, Error> {
-        let key = keyring.keys.get(&self.sender).ok_or(Error::NotAuthentic)?;
-        if self.recipient != keyring.owner || self.exceeds_limits() {
+    /// The content, if the envelope is authentic, is for the owner of `channels`, and has `length` bytes.
+    pub(crate) fn open(&self, channels: &Channels, hasher: &Hasher, length: usize) -> Result<Vec<u8>, Error> {
+        let key = channels.keys.get(&self.sender).ok_or(Error::NotAuthentic)?;
+        if self.recipient != channels.owner || self.exceeds_limits() {
             return Err(Error::NotAuthentic);
         }
         let mut content = expand(key, "key stream", &[&self.tag], self.sealed.len());
         xor_into(&mut content, &self.sealed);
         // BLAKE3's hashes compare in constant time.
-        if keyed_hash(key, "tag", &[&self.header(keyring, hasher), &content]).finalize() != self.tag {
+        if keyed_hash(key, "tag", &[&self.header(channels, hasher), &content]).finalize() != self.tag {
             return Err(Error::NotAuthentic);
         }
         if content.len() != length {
@@ -148,8 +148,8 @@ impl Envelope {
         self.sealed.len() > MAX_CONTENT_BYTES
     }
 
-    fn header(&self, keyring: &Keyring, hasher: &Hasher) -> Vec<u8> {
+    fn header(&self, channels: &Channels, hasher: &Hasher) -> Vec<u8> {
         let indices = [self.sender as u8, self.recipient as u8];
-        [&keyring.generation[..], &hasher.label(), &indices, &self.subject.to_bytes()].concat()
+        [&channels.generation[..], &hasher.label(), &indices, &self.subject.to_bytes()].concat()
     }
 }

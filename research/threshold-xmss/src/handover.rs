@@ -7,7 +7,7 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 use crate::bytes::derive;
-use crate::channel::Keyring;
+use crate::channel::Channels;
 use crate::error::Error;
 use crate::secrets::{Generation, Secrets};
 
@@ -42,11 +42,11 @@ impl Successor {
         let parties = secrets.len() + 1;
         let mut handover_keys = Vec::new();
         for party in 0..parties {
-            let mut remask_keys = Keyring::new(next.id, party);
+            let mut remask_keys = Channels::new(next.id, party);
             for peer in (0..parties).filter(|peer| *peer != party) {
                 remask_keys.keys.insert(peer, key("remask key", party.min(peer), party.max(peer)));
             }
-            let mut report_keys = Keyring::new(next.id, party);
+            let mut report_keys = Channels::new(next.id, party);
             // The newcomer never voted with the old seeds, so it has nothing to report.
             if party != newcomer {
                 for recipient in &mut secrets {
@@ -68,9 +68,9 @@ pub struct HandoverKeys {
     pub(crate) next: Generation,
     pub(crate) newcomer: usize,
     /// The key that this party shares with each other party.
-    pub(crate) remask_keys: Keyring,
+    pub(crate) remask_keys: Channels,
     /// The key that seals this party's report to each keeper of the next generation, its own included.
-    pub(crate) report_keys: Keyring,
+    pub(crate) report_keys: Channels,
 }
 
 impl HandoverKeys {

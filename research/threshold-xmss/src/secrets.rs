@@ -6,7 +6,7 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 use crate::bytes::{Secret, derive, expand};
-use crate::channel::Keyring;
+use crate::channel::Channels;
 use crate::error::Error;
 use crate::operators::{MAX_OPERATORS, MIN_OPERATORS, OperatorSet};
 use crate::scheme::{Hasher, Leaf, Scheme};
@@ -65,9 +65,9 @@ pub struct Secrets {
     /// The seed of each term whose name lacks this operator.
     pub(crate) seeds: BTreeMap<OperatorSet, Secret>,
     /// The key that this operator shares with each other one.
-    pub(crate) channel_keys: Keyring,
+    pub(crate) channel_keys: Channels,
     /// The keys that open the former generation's reports to this operator. They seal no report to anybody else.
-    pub(crate) report_keys: Keyring,
+    pub(crate) report_keys: Channels,
 }
 
 impl Secrets {
@@ -101,8 +101,8 @@ impl Secrets {
                 generation,
                 operator,
                 seeds: held_terms.map(|term| (term, secret("seed", term))).collect(),
-                channel_keys: Keyring { generation: generation.id, owner: operator, keys },
-                report_keys: Keyring::new(generation.id, operator),
+                channel_keys: Channels { generation: generation.id, owner: operator, keys },
+                report_keys: Channels::new(generation.id, operator),
             });
         }
         all

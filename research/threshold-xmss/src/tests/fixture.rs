@@ -1,7 +1,7 @@
 //! A cluster's secrets and one key, from a seed.
 
 use crate::bytes::Secret;
-use crate::channel::Keyring;
+use crate::channel::Channels;
 use crate::ledger::Floors;
 use crate::{
     Dealer, Envelope, HandoverKeys, Hasher, Input, RootBuilder, Scheme, Secrets, SparseTree, StoredLeaf,
@@ -65,7 +65,7 @@ impl Fixture {
     }
 
     /// The keys with which the envelope's sender has sealed it.
-    pub(super) fn sealing_keys(&self, envelope: &Envelope) -> &Keyring {
+    pub(super) fn sealing_keys(&self, envelope: &Envelope) -> &Channels {
         match envelope.subject {
             Subject::Remask { .. } => &self.handover_keys[envelope.sender].remask_keys,
             Subject::Report => &self.handover_keys[envelope.sender].report_keys,
@@ -81,13 +81,13 @@ impl Fixture {
 
     /// The envelope's content, if it was sealed with this key.
     pub(super) fn open_with(&self, key: &Secret, envelope: &Envelope) -> Option<Vec<u8>> {
-        let keyring = self.keyring(envelope.recipient, envelope.sender, key);
-        envelope.open(&keyring, &self.hasher, envelope.sealed.len()).ok()
+        let channels = self.channels(envelope.recipient, envelope.sender, key);
+        envelope.open(&channels, &self.hasher, envelope.sealed.len()).ok()
     }
 
-    /// The keyring of somebody who poses as `owner` to `peer`, with any key.
-    pub(super) fn keyring(&self, owner: usize, peer: usize, key: &Secret) -> Keyring {
-        Keyring { generation: self.secrets[0].generation().id, owner, keys: [(peer, key.clone())].into() }
+    /// The channels of somebody who poses as `owner` to `peer`, with any key.
+    pub(super) fn channels(&self, owner: usize, peer: usize, key: &Secret) -> Channels {
+        Channels { generation: self.secrets[0].generation().id, owner, keys: [(peer, key.clone())].into() }
     }
 
     /// All seeds and keys that an operator holds for the whole generation.
@@ -121,8 +121,8 @@ impl Fixture {
 
     /// An authentic report of any floors.
     pub(super) fn report(&self, party: usize, recipient: usize, floors: [u64; 3]) -> Envelope {
-        let keyring = &self.handover_keys[party].report_keys;
-        Envelope::seal(keyring, &self.hasher, recipient, Subject::Report, &Floors(floors).to_bytes())
+        let channels = &self.handover_keys[party].report_keys;
+        Envelope::seal(channels, &self.hasher, recipient, Subject::Report, &Floors(floors).to_bytes())
     }
 
     /// The same key with the next generation's secrets.

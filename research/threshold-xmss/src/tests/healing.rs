@@ -145,7 +145,7 @@ fn a_later_break_in_gives_a_former_operator_no_second_report() {
     for key in [recording.leavers_keys(), second.lasting_keys(0)].concat() {
         for sender in 0..5 {
             let report = Envelope::seal(
-                &second.keyring(sender, 1, &key),
+                &second.channels(sender, 1, &key),
                 &second.hasher,
                 1,
                 Subject::Report,

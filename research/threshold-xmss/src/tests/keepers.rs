@@ -37,8 +37,8 @@ pub(super) fn sent(outputs: impl IntoIterator<Item = Output>) -> Vec<Envelope> {
 pub(super) fn reseal(fixture: &Fixture, envelope: &Envelope, change: impl FnOnce(&mut Vec<u8>)) -> Envelope {
     let mut content = fixture.content(envelope);
     change(&mut content);
-    let keyring = fixture.sealing_keys(envelope);
-    Envelope::seal(keyring, &fixture.hasher, envelope.recipient, envelope.subject.clone(), &content)
+    let channels = fixture.sealing_keys(envelope);
+    Envelope::seal(channels, &fixture.hasher, envelope.recipient, envelope.subject.clone(), &content)
 }
 
 pub(super) struct Keepers {

@@ -9,17 +9,17 @@ use crate::{Envelope, Leaf, Subject};
 /// The envelope with a lie in one field. If that field is the sender, the recipient must find the envelope not authentic.
 pub(super) fn lie(random: &mut Rng, fixture: &Fixture, envelope: &Envelope) -> Envelope {
     let operators = fixture.secrets.len();
-    let mut keyring = fixture.sealing_keys(envelope).clone();
+    let mut channels = fixture.sealing_keys(envelope).clone();
     let mut recipient = envelope.recipient;
     let mut subject = envelope.subject.clone();
     let mut content = fixture.content(envelope);
     match random.u8(..8) {
         0 => {
             let victim = (envelope.sender + random.usize(1..operators)) % operators;
-            let key = random.choice(keyring.keys.values()).expect("a key");
-            keyring = fixture.keyring(victim, recipient, key);
+            let key = random.choice(channels.keys.values()).expect("a key");
+            channels = fixture.channels(victim, recipient, key);
         }
-        1 => recipient = *random.choice(keyring.keys.keys()).expect("a peer"),
+        1 => recipient = *random.choice(channels.keys.keys()).expect("a peer"),
         2 => subject = other_kind(subject),
         3 | 4 => change_subject(random, &mut subject),
         5 => content.resize(random.usize(..2 * content.len() + 2), 0),
@@ -28,7 +28,7 @@ pub(super) fn lie(random: &mut Rng, fixture: &Fixture, envelope: &Envelope) -> E
         }
         _ => change_one_bit(random, &mut content),
     }
-    Envelope::seal(&keyring, &fixture.hasher, recipient, subject, &content)
+    Envelope::seal(&channels, &fixture.hasher, recipient, subject, &content)
 }
 
 fn other_kind(subject: Subject) -> Subject {

@@ -274,7 +274,7 @@ fn impossible_reports_repeated_ones_and_those_of_the_newcomer_do_not_count() {
         );
     }
     for key in [next.lasting_keys(4), next.one_time_keys(4)].concat() {
-        let report = Envelope::seal(&next.keyring(4, 0, &key), &next.hasher, 0, Subject::Report, &[0; 24]);
+        let report = Envelope::seal(&next.channels(4, 0, &key), &next.hasher, 0, Subject::Report, &[0; 24]);
         assert_eq!(receive(report), [Output::Ignored(Error::NotAuthentic)]);
     }
     for sender in [1, 2, 3, 1] {
