@@ -15,6 +15,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("change", "eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
+    ("diagnosis", "eth qbft cluster change duty wire"),
     ("confinement", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "eth bls cluster dkg slashing"),
@@ -26,25 +27,25 @@ const ALLOWED: &[(&str, &str)] = &[
     ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
     ("earnings", "eth qbft cluster duty beacon"),
     // Without `custody`, monitoring cannot order a signature.
-    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store earnings"),
-    ("recording", "eth bls qbft cluster slashing duty wire store telemetry"),
-    ("staking", "eth qbft cluster change https beacon store telemetry"),
+    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
+    ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
+    ("staking", "eth qbft cluster change https beacon store diagnosis"),
     (
         "setup",
-        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store telemetry staking",
+        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store diagnosis staking",
     ),
     (
         "node",
-        "eth bls qbft cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings telemetry recording staking setup",
+        "eth bls qbft cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
         "devnet",
-        "eth bls cluster slashing duty custody https beacon signer validator store telemetry mockchain",
+        "eth bls cluster slashing duty custody https beacon signer validator store diagnosis mockchain",
     ),
     (
         "phalanx",
-        "eth bls qbft cluster dkg slashing change duty confinement custody https signer net store earnings telemetry recording staking setup node mockchain devnet",
+        "eth bls qbft cluster dkg slashing change duty confinement custody https signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.
@@ -54,8 +55,19 @@ const ALLOWED: &[(&str, &str)] = &[
 ];
 
 /// Crates that do no I/O.
-pub(crate) const CORE: &[&str] =
-    &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "change", "duty", "wire", "threshold-xmss"];
+pub(crate) const CORE: &[&str] = &[
+    "eth",
+    "bls",
+    "qbft",
+    "cluster",
+    "dkg",
+    "slashing",
+    "change",
+    "duty",
+    "wire",
+    "diagnosis",
+    "threshold-xmss",
+];
 
 /// Dependencies that do I/O, and the protobuf library, which only `wire` may use among these crates.
 const OUTSIDE: &[&str] = &[

@@ -30,6 +30,7 @@ pub mod parcel;
 pub mod start;
 pub mod switch;
 
+mod backup_need;
 mod board;
 mod content;
 mod end;
@@ -39,6 +40,7 @@ mod refusal;
 mod statement;
 mod words;
 
+pub use backup_need::BackupNeed;
 pub use board::{Action, Board};
 pub use content::{Content, Exiting, FeeGroup, Needed, NewValidators, Newcomer};
 pub use end::{End, Ends, Evidence, LockSummary, SharesTag};

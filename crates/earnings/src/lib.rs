@@ -25,6 +25,7 @@ mod fees;
 mod figures;
 mod file;
 mod journal;
+mod latest;
 mod losses;
 mod reader;
 mod received;
@@ -44,6 +45,7 @@ pub use figures::{
 };
 pub use file::{FileError, HistoryFile, Progress, files};
 pub use journal::{Journal, Seen, Signatures};
+pub use latest::Latest;
 pub use losses::{Cause, by_cause};
 pub use reader::Reader;
 pub use received::{AccountChange, Execution, FeeEvidence, UnknownReason};

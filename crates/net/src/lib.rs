@@ -70,6 +70,7 @@ mod survey;
 mod ticket_lock;
 mod unreachable;
 mod visitors;
+mod vital;
 
 pub use address::{ipv4_and_port, is_dialable, is_known_elsewhere, is_public_ip, tcp_address};
 pub use class::Class;
@@ -93,3 +94,4 @@ pub use roster::peer_id;
 pub use route::{Exposure, is_tunnelled};
 pub use subprotocol::{Carrier, Subprotocol};
 pub use survey::{PeerSurvey, RendezvousPoint, Survey, Way};
+pub use vital::Vital;

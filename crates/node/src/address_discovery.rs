@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::NodePublicKey;
+use diagnosis::facts::Move;
 use net::{Host, Mapping, PeerConfig, Survey, Way};
 use qbft::PeerIndex;
 use store::learned_addresses::LearnedAddresses;
-use telemetry::status::{Move, Status};
 use tokio::time::Instant;
 
 use crate::Config;
+use crate::status::Status;
 
 /// How often the network is looked at.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
@@ -54,6 +55,14 @@ impl SoleWays {
     }
 }
 
+fn indirect((position, way): (usize, Way)) -> Option<(usize, diagnosis::facts::Way)> {
+    match way {
+        Way::Direct => None,
+        Way::Peer(peer) => Some((position, diagnosis::facts::Way::Peer(peer.0.into()))),
+        Way::Relay(name) => Some((position, diagnosis::facts::Way::Relay(name))),
+    }
+}
+
 impl AddressDiscovery {
     /// Runs until the task is aborted.
     pub(crate) async fn keep(self) {
@@ -84,7 +93,7 @@ impl AddressDiscovery {
             self.host.set_sole_relays(
                 sole.values().filter_map(|way| if let Way::Peer(peer) = way { Some(*peer) } else { None }),
             );
-            self.status.ways.lock().sole = sole;
+            self.status.update(|state| state.ways.sole = sole.into_iter().filter_map(indirect).collect());
             let has_peer = survey.peers.values().any(|peer| !peer.ways.is_empty());
             if has_peer || last_word.elapsed() >= BETWEEN_QUESTIONS {
                 self.show(if has_peer { None } else { self.moved(learned.own, &survey).await });
@@ -107,7 +116,7 @@ impl AddressDiscovery {
     }
 
     fn show(&self, moved: Option<Move>) {
-        let before = std::mem::replace(&mut self.status.ways.lock().moved, moved);
+        let before = self.status.update(|state| std::mem::replace(&mut state.ways.moved, moved));
         if let Some(moved) = moved.filter(|_| moved != before) {
             tracing::warn!(topic = "p2p", "no peer answers. {}", moved.remedy(self.me.0.into()));
         }

@@ -30,22 +30,22 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use beacon::client::Client;
 use cluster::GroupKey;
+use custody::CustodyHandle;
 use duty::beacon_nodes::Clients;
 use duty::{BeaconNodeId, Head, Input};
 use eth::{Address, Graffiti, Root, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
+use store::builder_requests::BuilderRequestStore;
+use store::exits::ExitStore;
+use store::fees::{PreferenceStore, Registrations};
+use telemetry::metrics::Metrics;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(crate) use self::builders::Builders;
 use crate::config::OptionalRequests;
-use custody::CustodyHandle;
-use store::builder_requests::BuilderRequestStore;
-use store::exits::ExitStore;
-use store::fees::{PreferenceStore, Registrations};
-use telemetry::metrics::Metrics;
-use telemetry::status::Status;
+use crate::status::Status;
 
 /// Talks to the beacon nodes for the engine. Clones share what is known.
 #[derive(Clone)]

@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use beacon::EndpointFailure;
 use beacon::client::Client;
+use diagnosis::facts::ForkDissent;
+use diagnosis::findings::fork_dissent_text;
 use eth::{Difference, Epoch, FAR_FUTURE_EPOCH, KnownChain, Spec};
 use futures::future::join_all;
 use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
-use telemetry::status::Status;
 
 use crate::Error;
 use crate::keeper::link::Link;
 use crate::keeper::request::Request;
 use crate::restart::{RestartReason, RestartRequest};
+use crate::status::Status;
 
 /// Answers in a row that must report another schedule before the node restarts.
 const ANSWERS: u32 = 3;
@@ -117,18 +119,20 @@ impl BeaconNodes {
 
     /// Settles the forks that all main beacon nodes have finalized. The client does not use a beacon node whose forks differ, so
     /// that node reports no finalized epoch. Therefore nothing is settled while the main beacon nodes disagree, or while one of
-    /// them is unreachable and might disagree.
-    async fn settle(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
+    /// them is unreachable and might disagree. Returns the latest epoch that any of them has finalized.
+    async fn settle(&self, chain: &mut KnownChain, told: &[ReportedSpec]) -> Option<Epoch> {
         if told[..self.main].iter().any(Result::is_err) {
-            return;
+            return None;
         }
         let is_admitted =
             |position: &usize| told[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
         let asked =
             (0..self.main).filter(is_admitted).map(|position| self.client.finalized_epoch_at(position));
-        if let Some(finalized) = join_all(asked).await.into_iter().min().flatten() {
+        let answers = join_all(asked).await;
+        if let Some(finalized) = answers.iter().copied().min().flatten() {
             chain.settle(finalized, present(&chain.spec));
         }
+        answers.into_iter().max().flatten()
     }
 
     /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule.
@@ -167,19 +171,22 @@ impl BeaconNodes {
                 continue;
             }
             changed = 0;
-            status.set_fork_dissent(self.find_dissent(&chain, &told, &mut dissent));
+            let found = self.find_dissent(&chain, &told, &mut dissent);
+            status.update(|state| state.fork_dissent = found);
             if std::mem::replace(&mut settled_in, epoch) != epoch {
-                self.settle_and_store(&mut chain, &told).await;
+                let finalized = self.settle_and_store(&mut chain, &told).await;
+                status.update(|state| state.finality = finalized.map(|finalized| (epoch, finalized)));
             }
         }
     }
 
-    async fn settle_and_store(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
+    async fn settle_and_store(&self, chain: &mut KnownChain, told: &[ReportedSpec]) -> Option<Epoch> {
         let before = chain.settled;
-        self.settle(chain, told).await;
+        let finalized = self.settle(chain, told).await;
         if chain.settled != before {
             self.store(chain.clone()).await;
         }
+        finalized
     }
 
     async fn store(&self, chain: KnownChain) {
@@ -195,7 +202,7 @@ impl BeaconNodes {
         chain: &KnownChain,
         told: &[ReportedSpec],
         dissent: &mut BTreeMap<usize, Difference>,
-    ) -> Option<String> {
+    ) -> Option<ForkDissent> {
         let (endpoints, before) = (self.client.endpoints(), dissent.clone());
         let mut agreeing = Vec::new();
         for (position, told) in told.iter().enumerate() {
@@ -206,19 +213,18 @@ impl BeaconNodes {
                 Err(_) => _ = dissent.remove(&position),
                 Ok(()) => {
                     dissent.remove(&position);
-                    agreeing.push(endpoints[position].as_str());
+                    agreeing.push(endpoints[position].clone());
                 }
             }
         }
-        let side = match agreeing.is_empty() {
-            true => "as it was told earlier".to_owned(),
-            false => format!("with {}", agreeing.join(", ")),
-        };
-        let sentence = |(position, Difference { key, known, told }): (&usize, &Difference)| {
-            format!("{key} is {told} at {}, and this node follows {known}, {side}.", endpoints[*position])
-        };
-        let text = dissent.iter().map(sentence).reduce(|first, second| format!("{first} {second}"));
-        if let Some(sides) = text.as_ref().filter(|_| *dissent != before) {
+        if dissent.is_empty() {
+            return None;
+        }
+        let differing =
+            dissent.iter().map(|(position, difference)| (endpoints[*position].clone(), difference.clone()));
+        let found = ForkDissent { differing: differing.collect(), agreeing };
+        if *dissent != before {
+            let sides = fork_dissent_text(&found);
             tracing::warn!(
                 topic = "app",
                 sides,
@@ -226,7 +232,7 @@ impl BeaconNodes {
                  present schedule, and update the beacon nodes that lack it"
             );
         }
-        text
+        Some(found)
     }
 }
 

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use cluster::GroupKey;
 use cluster::builders::{Builder, DATA_MAX};
+use diagnosis::gloas::Gap;
 use eth::{Address, Slot};
-use telemetry::gloas::{Gap, Party};
 
 /// For how many epochs a setting counts. Clients repeat their settings in each epoch, and may stop that at the fork.
 const SETTING_EPOCHS: u64 = 4;
@@ -133,8 +133,7 @@ impl ClientEvidence {
             gaps.extend_from_slice(of_proposal);
         }
         if self.unreadable.values().any(|slot| is_within(SETTING_EPOCHS, *slot)) {
-            let text = "the validator client has the cluster's settings: its preparations or registrations cannot be read. Update it.";
-            gaps.push(Gap::unknown(Party::ValidatorClient, text));
+            gaps.push(Gap::ClientUnreadable);
         }
         gaps
     }
@@ -146,31 +145,22 @@ fn differences<'a>(comparisons: impl Iterator<Item = &'a Comparison>) -> Vec<Gap
     let mut gas_limit = None;
     for Comparison { sent, wanted, .. } in comparisons {
         if fee_recipient.is_none() && sent.fee_recipient != wanted.fee_recipient {
-            fee_recipient = Some(format!(
-                "The validator client has the fee recipient {} in place of {}, so from Gloas on the node refuses its proposer \
-                 preferences. Give it the addresses of `phalanx fee-recipient list`.",
-                sent.fee_recipient, wanted.fee_recipient
-            ));
+            fee_recipient = Some(Gap::ClientFeeRecipient(sent.fee_recipient, wanted.fee_recipient));
         }
         if gas_limit.is_none()
             && let Some((sent, wanted)) = sent.gas_limit.zip(wanted.gas_limit)
             && sent != wanted
         {
-            gas_limit = Some(format!(
-                "The validator client has the gas limit {sent}, and from Gloas on a threshold of nodes must sign the same one. Set \
-                 {wanted} in the client."
-            ));
+            gas_limit = Some(Gap::ClientGasLimit(sent, wanted));
         }
     }
-    fee_recipient.into_iter().chain(gas_limit).map(|text| Gap::unmet(Party::ValidatorClient, text)).collect()
+    fee_recipient.into_iter().chain(gas_limit).collect()
 }
 
 fn omissions(signed: &Signed, builders: &[Builder]) -> Vec<Gap> {
     let mut gaps = Vec::new();
     if signed.preferences.is_none() {
-        let text = "The validator client has signed no proposer preferences for its latest proposal. Update it and its signer to \
-                    releases that know Gloas.";
-        gaps.push(Gap::unmet(Party::ValidatorClient, text));
+        gaps.push(Gap::ClientSignsNoPreferences);
     }
     let unsigned: Vec<String> = builders
         .iter()
@@ -178,11 +168,7 @@ fn omissions(signed: &Signed, builders: &[Builder]) -> Vec<Gap> {
         .map(Builder::name)
         .collect();
     if !unsigned.is_empty() {
-        let text = format!(
-            "The validator client has signed no request to {} for its latest proposal. List the cluster's builders in the client.",
-            unsigned.join(", ")
-        );
-        gaps.push(Gap::unmet(Party::ValidatorClient, text));
+        gaps.push(Gap::ClientSignsNoRequests(unsigned));
     }
     gaps
 }
@@ -202,7 +188,7 @@ mod tests {
     fn assert_gaps(evidence: &ClientEvidence, now: u64, words: &[&str]) {
         let gaps = evidence.gaps(Slot(now), 8);
         assert_eq!(gaps.len(), words.len(), "{gaps:?}");
-        assert!(gaps.iter().zip(words).all(|(gap, words)| gap.text.contains(words)), "{gaps:?}");
+        assert!(gaps.iter().zip(words).all(|(gap, words)| gap.text().contains(words)), "{gaps:?}");
     }
 
     #[test]

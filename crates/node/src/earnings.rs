@@ -16,6 +16,8 @@ use earnings::{
     Accounts, FileError, HistoryFile, Payments, Progress, Reader, Summary, Validators, attesters,
 };
 use eth::{Epoch, Slot};
+pub(crate) use fee_check::FeeCheck;
+use inquiry::{Inquiry, SyncCommittee, Untold};
 use qbft::PeerIndex;
 use store::cluster_files::Membership;
 use store::names;
@@ -23,8 +25,6 @@ use store::names;
 use crate::Config;
 use crate::chain::ChainClient;
 use crate::chain::pace::{Effort, Pace};
-pub(crate) use fee_check::FeeCheck;
-use inquiry::{Inquiry, SyncCommittee, Untold};
 
 /// How many epochs back a reorganisation is noticed, and a gap is filled if the operator allows requests for old states.
 const CATCH_UP_EPOCHS: u64 = 16;
@@ -143,7 +143,7 @@ impl Collector {
             let status = &self.chain.config.status;
             status.set_earnings(Summary {
                 note: Some(note),
-                ..status.earnings().as_deref().cloned().unwrap_or_default()
+                ..status.earnings.summary().as_deref().cloned().unwrap_or_default()
             });
             for _ in 0..self.chain.config.spec.slots_per_epoch {
                 self.chain.quiet_moment().await;
@@ -189,8 +189,7 @@ impl Collector {
         self.chain
             .config
             .status
-            .history
-            .validators()
+            .chain_validators()
             .iter()
             .map(|validator| (validator.index, validator.clone()))
             .collect()
@@ -220,7 +219,7 @@ impl Collector {
     /// Asks for what is missing of an epoch, and stores what is known then. Returns whether there is something new to show.
     async fn try_epoch(&mut self, epoch: Epoch, validators: &Validators) -> Result<bool, FileError> {
         let config = Arc::clone(&self.chain.config);
-        let (spec, journal) = (&config.spec, &config.status.history.journal);
+        let (spec, journal) = (&config.spec, &config.status.journal);
         let tries = self.unfinished.get(&epoch).map_or(0, |unfinished| unfinished.tries);
         // It is no try while the beacon node is away or has no later block.
         let Some((source, head)) = self.source(tries).await else {
@@ -307,8 +306,7 @@ impl Collector {
     }
 
     async fn add_signatures(&self) -> Result<(), FileError> {
-        let (names, signatures) =
-            ((self.names)(), self.chain.config.status.history.journal.take_signatures());
+        let (names, signatures) = ((self.names)(), self.chain.config.status.journal.take_signatures());
         self.on_disk(move |file| file.add_signatures(&names, &signatures)).await
     }
 

@@ -10,11 +10,11 @@ mod tests;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use diagnosis::gloas::{Gap, first_epoch};
+use diagnosis::observations::GloasTest;
 use futures::future::join_all;
 use setup::gloas::{BuilderKeys, test_beacon_node, test_execution_client, test_signer};
 use signer::RemoteSigner;
-use telemetry::gloas::{Gap, first_epoch};
-use telemetry::status::GloasTest;
 use url::Url;
 
 use self::schedule::Schedule;
@@ -62,7 +62,9 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
 
 async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     let config = &chain.config;
-    let signs = || (config.status.fork_dissent(), config.client.missing_gloas_routes(position));
+    let signs = || {
+        (config.status.read(|state| state.fork_dissent.clone()), config.client.missing_gloas_routes(position))
+    };
     let test = || test_beacon_node(&config.client, position, &config.spec);
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
 }
@@ -84,7 +86,7 @@ where
         }
         let gaps = Vec::from_iter(run().await);
         if schedule.accept(slot, &gaps) {
-            chain.config.status.gloas.note(test, &gaps);
+            chain.config.status.note_gloas_gaps(test, &gaps);
         }
     }
 }

@@ -28,14 +28,23 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(12);
 /// Why an import has failed.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// The locks whose keystores the keymanager has failed to take so far.
+pub(crate) type FailedImports = tokio::sync::watch::Sender<BTreeSet<&'static str>>;
+
 struct Delivery {
+    failed: FailedImports,
     manager: SwitchKeyManager,
     passphrase: Option<Passphrase>,
 }
 
 /// Begins the imports, if the node has a keymanager. Dropping the handle ends them.
-pub(crate) fn start(config: &Config, membership: &Membership) -> Option<AbortOnDropHandle<()>> {
+pub(crate) fn start(
+    config: &Config,
+    membership: &Membership,
+    failed: FailedImports,
+) -> Option<AbortOnDropHandle<()>> {
     let delivery = Delivery {
+        failed,
         manager: config.switch_keymanager.clone()?,
         passphrase: config.validator_keys_passphrase.clone(),
     };
@@ -66,11 +75,15 @@ async fn next_shares(
 
 impl Delivery {
     /// Tries until the keymanager has these shares. `lock` says in the log which lock they belong to.
-    async fn deliver(&self, lock: &str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
+    async fn deliver(&self, lock: &'static str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
         let (mut backoff, mut logged) = (Backoff::new(LOOK_PAUSE, LONGEST_PAUSE), None);
         loop {
             let began = Instant::now();
-            match self.import(directory, shares).await {
+            let imported = self.import(directory, shares).await;
+            self.failed.send_if_modified(|failed| {
+                if imported.is_err() { failed.insert(lock) } else { failed.remove(lock) }
+            });
+            match imported {
                 Ok(0) => {
                     return tracing::info!(
                         topic = "change",

@@ -49,11 +49,11 @@ mod run;
 mod runtime;
 mod signing;
 mod start;
+mod status;
 #[cfg(test)]
 mod testing;
 mod upstream;
 
-pub use self::earnings::rebuild::{HISTORY_ROWS, write_history_rows};
 pub use beacon::server::TlsFiles;
 pub use config::{Config, OptionalRequests, SwitchKeyManager};
 pub use error::{Error, Failure};
@@ -63,3 +63,5 @@ pub use restart::RestartReason;
 pub use run::{run, run_confined};
 pub use start::trial::check_start;
 pub use start::{check_settings, map_port};
+
+pub use self::earnings::rebuild::{HISTORY_ROWS, write_history_rows};

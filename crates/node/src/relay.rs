@@ -6,21 +6,16 @@ use axum::routing::get;
 use axum::{Json, Router};
 use beacon::server::{ServerConfig, serve};
 use cluster::{Enr, NodeKey};
+use diagnosis::Readiness;
 use futures::future::BoxFuture;
-use net::{RelayHost, RelayHostConfig};
+pub use net::RelayLimits;
+use net::{RelayHost, RelayHostConfig, peers};
 use prometheus_client::registry::Registry;
 use telemetry::monitor::Endpoint;
-use telemetry::status::Readiness;
 use tokio_util::sync::CancellationToken;
 
-use crate::process::listen;
-
-pub use net::RelayLimits;
-
-use net::peers;
-
 use crate::Error;
-use crate::process::OpenFiles;
+use crate::process::{OpenFiles, listen};
 
 /// What an operator configures.
 pub struct RelayOptions {
@@ -51,7 +46,7 @@ pub fn run(options: RelayOptions, shutdown: CancellationToken) -> BoxFuture<'sta
 }
 
 async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
-    let _vital = telemetry::panics::Vital::begin();
+    let _vital = net::Vital::begin();
     let shutdown = shutdown.child_token();
     let files = OpenFiles::of_process();
     let connections = files.relay_connections(options.limits.connections);

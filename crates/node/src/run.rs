@@ -36,7 +36,7 @@ pub fn run<'a>(
     prepared: Box<dyn FnOnce() + 'a>,
 ) -> LocalBoxFuture<'a, Result<(), Error>> {
     Box::pin(async move {
-        let _vital = telemetry::panics::Vital::begin();
+        let _vital = net::Vital::begin();
         check_settings(&config)?;
         switch::take_first_action(&config)?;
         let keeper = Keeper::new(config.clone(), stop.clone());
@@ -97,7 +97,7 @@ async fn beside(
 #[inline(never)]
 pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
-        let _vital = telemetry::panics::Vital::begin();
+        let _vital = net::Vital::begin();
         let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::UnixStream::from_std(socket));
         let (keeper, stop) = (Link::over(socket.map_err(Error::Confinement)?), CancellationToken::new());
         tracing::info!(

@@ -27,7 +27,6 @@ use store::clock::Clock;
 use store::exits::ExitStore;
 use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
-use telemetry::status::Status;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -38,6 +37,7 @@ use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
 use crate::restart::RestartRequest;
 use crate::signing::OwnSigning;
+use crate::status::Status;
 
 /// Job results that may wait for the engine.
 const RESULTS: usize = 4_096;

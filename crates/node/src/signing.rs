@@ -18,25 +18,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use cluster::GroupKey;
+use coming_duties::ComingDuties;
 use custody::{CustodyHandle, Message, Signer, SigningPermit};
+use diagnosis::facts::OpenedKeystores;
 use duty::{DutyKind, EpochDuties, Head};
 use eth::{ProposerDuty, PtcDuty, SignatureBytes, Spec, SyncCommitteePosition, SyncDuty};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use proposer_messages::ProposerMessages;
+pub(crate) use selections::Selections;
 use signer::{RemoteSigner, Signers};
 use slashing::{Refusal, Request};
 use store::clock::Clock;
-use telemetry::status::OpenedKeystores;
 use tokio::task::JoinHandle;
+pub(crate) use trusted::OwnShares;
 use validator::{Attesters, Client, Parts, Permits};
 
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
-
-use coming_duties::ComingDuties;
-use proposer_messages::ProposerMessages;
-pub(crate) use selections::Selections;
-pub(crate) use trusted::OwnShares;
 
 /// The node as its own validator client.
 pub(crate) struct OwnSigning {
@@ -98,7 +97,7 @@ impl OwnSigning {
                 position,
                 Arc::clone(&signer),
             )));
-            tasks.push(tokio::spawn(remote::watch(signer, Arc::clone(&status), more.clone())));
+            tasks.push(tokio::spawn(remote::watch(signer, position, Arc::clone(&status), more.clone())));
         }
         let coming = Arc::default();
         let coming_duties = Arc::downgrade(&coming);

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use beacon::client::{Client, ClientConfig};
 use beacon::server::Tls;
 use cluster::GroupKey;
+use diagnosis::Readiness;
 use eth::{Graffiti, KnownChain};
 use net::peers;
 use prometheus_client::registry::Registry;
@@ -23,7 +24,6 @@ use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
 use telemetry::alerts::Alerts;
 use telemetry::monitor::Endpoint;
-use telemetry::status::Readiness;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -82,7 +82,7 @@ pub(crate) async fn start_and_run(
              Get a second operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`"
         );
     }
-    let _imports = keymanager::start(&config, membership);
+    let _imports = keymanager::start(&config, membership, setup.failed_imports.clone());
     let mut registry = settings::registry(membership, &config);
     let file = ChainFile::of(&config.data);
     let known = file.known(membership.lock.definition.fork_version)?;
@@ -179,6 +179,7 @@ struct Setup {
     validator_api: Option<TcpListener>,
     monitoring: Endpoint,
     alerts: Alerts,
+    failed_imports: keymanager::FailedImports,
 }
 
 impl Setup {
@@ -234,6 +235,7 @@ impl Setup {
             validator_api,
             monitoring,
             alerts,
+            failed_imports: Default::default(),
         })
     }
 }

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::{GroupKey, Lock, NodePublicKey};
+use diagnosis::beacon_nodes;
+use diagnosis::protocol::is_fast;
 use duty::{
     BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, Input, JobId, Notice, Output,
     PeerMessage, PeerStatus, Time, ValidatorConfig,
@@ -21,8 +23,6 @@ use super::line::Recorded;
 use super::lines::Lines;
 use super::schema::{Bytes, Cluster, Entry, Header};
 use super::writer::recordings;
-use telemetry::beacon_nodes;
-use telemetry::protocol::is_fast;
 
 /// Why a recording cannot be replayed.
 #[derive(Debug, thiserror::Error)]

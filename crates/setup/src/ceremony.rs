@@ -26,28 +26,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use call_off::end_of_set_up;
+pub(crate) use call_off::{call_off, used_twice};
 use cluster::{Lock, NodePublicKey, OperatorName};
 use custody::Protection;
 use dkg::{Plan, Stage};
-use net::RelaySource;
-use net::ceremony::Host;
-use net::{PeerAddress, peers};
-use qbft::PeerIndex;
-use store::ledger_control::LedgerControl;
-use store::names;
-use store::{cluster_files, directory};
-use tokio_util::sync::CancellationToken;
-pub use wire::ceremony::CharonVersion;
-
-use crate::Error;
-pub use call_off::end_of_set_up;
-pub(crate) use call_off::{call_off, used_twice};
 use event_loop::CeremonyLoop;
 pub use fee_handover::FeeFiles;
 use fee_handover::FeeHandover;
 use invitations::UsedInvitations;
 use journaled::JournaledCeremony;
 use local_jobs::LocalJobs;
+use net::ceremony::Host;
+use net::{PeerAddress, RelaySource, peers};
+use qbft::PeerIndex;
+use store::ledger_control::LedgerControl;
+use store::{cluster_files, directory, names};
+use tokio_util::sync::CancellationToken;
+pub use wire::ceremony::CharonVersion;
+
+use crate::Error;
 
 /// How long the node stays connected at the end, so that its peers receive the last messages.
 const LINGER: Duration = Duration::from_secs(10);
@@ -194,7 +192,7 @@ async fn take_part(
     report: &mut (dyn FnMut(Progress) + Send),
     stop: CancellationToken,
 ) -> Result<Option<Lock>, Error> {
-    let _vital = telemetry::panics::Vital::begin();
+    let _vital = net::Vital::begin();
     require_free_output(&options)?;
     require_ledger(&options).await?;
     let fees = Arc::new(FeeHandover::begin(options.plan.running_lock(), options.fee_files.as_ref())?);

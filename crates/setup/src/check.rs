@@ -18,17 +18,16 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use self::survival::survival;
-
 use cluster::words::count;
+use diagnosis::Readiness;
+use diagnosis::gloas::Gap;
 use net::PeerAddress;
 use signer::RemoteSignerConfig;
 use store::cluster_files::{Membership, MembershipConfig};
-use telemetry::gloas::Gap;
-use telemetry::status::Readiness;
 use url::Url;
 
 use self::running::RunningNode;
+pub use self::survival::survival;
 
 /// The part of a node's configuration that is examined.
 ///
@@ -133,7 +132,7 @@ impl Finding {
     /// A party that is not known to be ready for Gloas is never good.
     fn with_gap(self, gap: Option<Gap>) -> Finding {
         let Some(gap) = gap else { return self };
-        Finding::new(self.subject, self.verdict.max(Verdict::Poor), format!("{}. {}", self.text, gap.text))
+        Finding::new(self.subject, self.verdict.max(Verdict::Poor), format!("{}. {}", self.text, gap.text()))
     }
 
     fn of<T>(
@@ -177,13 +176,15 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(network::proxy());
     findings.extend(upstream);
     findings.push(survival::check(config, &lock.definition));
-    findings.extend(node.iter().flat_map(|node| cluster_beacon_nodes::findings(&node.status.beacon_nodes)));
+    findings.extend(
+        node.iter().flat_map(|node| &node.status.beacon_nodes).flat_map(cluster_beacon_nodes::findings),
+    );
     findings.extend(builders::check(config, &clients, spec.as_ref(), node).await);
     findings.extend(gloas::check(config, spec.as_ref(), node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
     // Such a node has opened no port and met no peer yet.
     if node.is_some_and(|node| node.is(Readiness::SharesPending))
-        && let Some(title) = telemetry::starting::fetch_title(config.monitoring_address).await
+        && let Some(title) = crate::monitoring::fetch_title(config.monitoring_address).await
     {
         findings.push(Finding::new("verdict", Verdict::Starting, title));
         return findings;

@@ -7,12 +7,12 @@ use beacon::{Client, Problem};
 use cluster::Network;
 use cluster::builders::{Builder, BuilderList};
 use custody::Signer as _;
+use diagnosis::gloas::{ExecutionProblem, Gap, TestAnswer, first_epoch};
 use eth::{Address, PublicKeyBytes, Slot, Spec};
 use https::execution::Rpc;
 use https::web;
 use serde_json::json;
 use signer::{GloasSupport, RemoteSigner};
-use telemetry::gloas::{Gap, Party, first_epoch};
 use url::Url;
 
 /// Longest answer to the request for a builder's status. It should be empty.
@@ -27,62 +27,41 @@ pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
     let answer = match signer.test_gloas(spec, first_epoch(spec)?).await {
         GloasSupport::Complete => return None,
         GloasSupport::Lacks(kinds) => {
-            let text = format!(
-                "Under Gloas {name} refuses to sign {}. Update it to a release that knows this network's fork.",
-                Vec::from_iter(kinds).join(", ")
-            );
-            return Some(Gap::unmet(Party::RemoteSigner, text));
+            return Some(Gap::SignerRefuses(name.to_string(), Vec::from_iter(kinds)));
         }
-        GloasSupport::Unknown { status: Some(status) } => format!("answers the test with status {status}"),
-        GloasSupport::Unknown { status: None } => "does not answer the test".to_owned(),
+        GloasSupport::Unknown { status } => status.map_or(TestAnswer::Nothing, TestAnswer::Status),
     };
-    Some(Gap::unknown(
-        Party::RemoteSigner,
-        &format!("{name} can sign for Gloas: it {answer}. Read its log and its release notes."),
-    ))
+    Some(Gap::SignerUntested(name.to_string(), answer))
 }
 
 /// Tests whether the beacon node at this position has scheduled Gloas like `spec`, and has that fork's routes.
 pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> Option<Gap> {
     let epoch = first_epoch(spec)?;
     let name = client.endpoints().swap_remove(position);
-    let unknown = |problem| {
-        let text =
-            format!("the beacon node {name} is ready for Gloas: it {}. Read its log.", behaviour(&problem));
-        Gap::unknown(Party::BeaconNode, &text)
-    };
+    let unknown = |problem| Gap::BeaconNodeUntested(name.clone(), behaviour(&problem));
     let reported = match client.reported_spec_at(position).await {
         Ok(reported) => reported,
         Err(problem) => return Some(unknown(problem)),
     };
     if first_epoch(&reported) != Some(epoch) {
-        let text = format!(
-            "The beacon node {name} has not scheduled Gloas for epoch {epoch}. Update it and its execution client."
-        );
-        return Some(Gap::unmet(Party::BeaconNode, text));
+        return Some(Gap::BeaconNodeLacksFork(name, epoch));
     }
     let tested = client.test_gloas_routes(position).await;
     let missing = Vec::from_iter(client.missing_gloas_routes(position));
     if missing.is_empty() {
         return tested.err().map(unknown);
     }
-    let text = format!(
-        "The beacon node {name} takes no POST to {}, which Gloas needs. Update it, or let the proxy before it pass these requests.",
-        missing.join(" and ")
-    );
-    Some(Gap::unmet(Party::BeaconNode, text))
+    Some(Gap::BeaconNodeLacksRoutes(name, missing))
 }
 
 /// What a beacon node has done, without its own words.
-fn behaviour(problem: &Problem) -> String {
+fn behaviour(problem: &Problem) -> TestAnswer {
     match problem {
-        Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => {
-            format!("answers the test with status {code}")
-        }
+        Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => TestAnswer::Status(*code),
         Problem::Unreachable(_) | Problem::Certificate(_) | Problem::Broke(_) | Problem::TimedOut(_) => {
-            "does not answer the test".to_owned()
+            TestAnswer::Nothing
         }
-        _ => "gives no usable answer to the test".to_owned(),
+        _ => TestAnswer::Unusable,
     }
 }
 
@@ -140,24 +119,15 @@ impl BuilderKeys {
             return None;
         }
         let name = builder.name();
-        let why = match self {
-            BuilderKeys::TooEarly => return None,
-            BuilderKeys::NotServed => {
-                "no beacon node lists the chain's builders. Compare the keys with those that the builder publishes"
-            }
-            BuilderKeys::Unknown => {
-                "no beacon node gives a usable list of the chain's builders. Read their logs"
-            }
+        match self {
+            BuilderKeys::TooEarly => None,
+            BuilderKeys::NotServed => Some(Gap::BuilderKeysNotServed(name)),
+            BuilderKeys::Unknown => Some(Gap::BuilderKeysUnusable(name)),
             BuilderKeys::Registered(registered) => {
-                let key = builder.keys.iter().find(|key| !registered.contains(key))?.to_string();
-                let text = format!(
-                    "The key {key:.12}… of {name} is no active builder on the chain, so it signs no valid bid. Ask the builder for the \
-                     key of its bids, and correct the list with `phalanx suggest builders`."
-                );
-                return Some(Gap::unmet(Party::Builder, text));
+                let key = builder.keys.iter().find(|key| !registered.contains(key))?;
+                Some(Gap::BuilderKeyInactive(name, *key))
             }
-        };
-        Some(Gap::unknown(Party::Builder, &format!("the keys of {name} are right: {why}.")))
+        }
     }
 }
 
@@ -176,30 +146,20 @@ pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, sp
     if first_epoch(spec).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0) {
         return None;
     }
-    let unmet = |cause: &str| {
-        let text = format!(
-            "The cluster trusts promises of builders, and this node cannot check whether they are kept: {cause}. Set \
-             --execution-client-rpc-endpoint to the JSON-RPC port of an execution client of this network."
-        );
-        Some(Gap::unmet(Party::ExecutionClient, text))
-    };
-    let Some(address) = address else { return unmet("it knows no execution client") };
-    let name = web::shown(address);
+    let Some(address) = address else { return Some(Gap::NoExecutionClient) };
+    let gap = |problem| Some(Gap::ExecutionClient(web::shown(address), problem));
     let rpc = Rpc(address.clone());
-    let unknown = format!(
-        "this node can check the promises of builders: the execution client {name} gives no usable answer. Check \
-         --execution-client-rpc-endpoint."
-    );
-    let unknown = Some(Gap::unknown(Party::ExecutionClient, &unknown));
     match rpc.call("eth_getBalance", json!([Address::ZERO, "latest"])).await {
         Ok(Ok(balance)) if quantity(&balance).is_some() => {}
-        Ok(Err(_)) => return unmet(&format!("the execution client {name} refuses to tell a balance")),
-        _ => return unknown,
+        Ok(Err(_)) => return gap(ExecutionProblem::Refuses),
+        _ => return gap(ExecutionProblem::Untested),
     }
     let network = public_network(spec)?;
-    let Ok(Ok(chain_id)) = rpc.call("eth_chainId", json!([])).await else { return unknown };
+    let Ok(Ok(chain_id)) = rpc.call("eth_chainId", json!([])).await else {
+        return gap(ExecutionProblem::Untested);
+    };
     if quantity(&chain_id) != Some(network.chain_id.into()) {
-        return unmet(&format!("the execution client {name} is not on {}", network.name));
+        return gap(ExecutionProblem::NotOn(network.name.to_string()));
     }
     None
 }

@@ -29,5 +29,6 @@ mod fixtures;
 pub mod gloas;
 pub mod joining;
 pub mod keymanager;
+pub mod monitoring;
 
 pub use error::Error;

@@ -1,41 +1,27 @@
 //! Gathers what `cluster::funding` needs for its advice: the states of the cluster's nodes, and what each beacon node
 //! reports about the validators and their deposits.
 
-use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
 use change::switch::own_turn;
 use cluster::funding::{NodeState, Observation};
 use cluster::{Lock, OperatorName};
-use eth::{Epoch, Root, Slot};
+use diagnosis::status::{NodeStatus, Peer};
+use eth::{Epoch, Slot};
 use futures::future::join_all;
 use qbft::PeerIndex;
-use serde::Deserialize;
 use store::clock::Clock;
-use telemetry::fetch_status;
 
 use crate::Error;
 use crate::chain_view::{self, Endpoints};
 
 /// The cluster as a running node sees it: a part of its `/status.json`.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct ClusterView {
     genesis_time: u64,
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-struct Peer {
-    is_me: bool,
-    is_connected: bool,
-    /// A node of an older release does not tell.
-    #[serde(default)]
-    is_switching: bool,
-    lock_hash: Option<Root>,
-    is_able: Option<bool>,
-    has_backup: Option<bool>,
 }
 
 /// What the beacon nodes have reported.
@@ -48,12 +34,14 @@ pub struct ChainReport {
 }
 
 impl ClusterView {
-    /// Asks the node at this monitoring address.
-    ///
-    /// # Errors
-    /// It does not answer, or not with its state.
-    pub async fn fetch(address: SocketAddr) -> Result<ClusterView, Error> {
-        Ok(fetch_status(address).await?)
+    /// Returns `None` for a status without a slot's length, which no node writes.
+    pub fn of(status: NodeStatus) -> Option<ClusterView> {
+        Some(ClusterView {
+            genesis_time: status.genesis_time,
+            slot_ms: NonZeroU64::new(status.slot_ms)?,
+            slots_per_epoch: NonZeroU64::new(status.slots_per_epoch),
+            peers: status.peers,
+        })
     }
 
     /// The position of the node that was asked.

@@ -9,9 +9,6 @@ pub enum Error {
     /// An execution node cannot be used.
     #[error(transparent)]
     ExecutionNode(#[from] https::execution::Error),
-    /// The status of a running node cannot be fetched.
-    #[error(transparent)]
-    Status(#[from] telemetry::Error),
     /// A file of the data directory cannot be used.
     #[error(transparent)]
     Store(#[from] store::Error),

@@ -6,6 +6,7 @@
 
 use std::fs;
 
+use change::BackupNeed;
 use eth::Root;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
@@ -38,24 +39,20 @@ pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
 
 /// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the cluster
 /// lock to which the node will switch.
-pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<&'static str> {
+pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<BackupNeed> {
     let are_newest_shares_backed_up = has_shares(data, next.unwrap_or(lock_hash));
     if are_newest_shares_backed_up {
         return None;
     }
     if next.is_some() {
-        return Some(
-            "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
-        );
+        return Some(BackupNeed::NewShares);
     }
     // A backup without key shares can still be up to date: with a remote signer, backups never hold shares. So check only that the last
     // backup contains the present cluster lock.
     match file_lists_lock(data, names::LAST_BACKUP, lock_hash) {
         Some(true) => None,
-        Some(false) => Some(
-            "The cluster has changed since the last backup of this node. Run `phalanx backup`, and keep the older backups too.",
-        ),
-        None => Some("This node has no backup. Run `phalanx backup`, and keep the file on another machine."),
+        Some(false) => Some(BackupNeed::NewLock),
+        None => Some(BackupNeed::NoBackup),
     }
 }
 
@@ -120,9 +117,10 @@ mod tests {
         note_backup(&data, lock, &[]).expect("written");
         assert!(!has_shares(&data, lock), "it was made without keystores");
         note_backup(&data, lock, &[lock]).expect("written");
-        for why in [due(&data, lock, Some(next)), due(&data, next, None)] {
-            assert!(why.is_some_and(|why| why.contains("keep the older backups")));
-        }
+        assert_eq!(
+            [due(&data, lock, Some(next)), due(&data, next, None)],
+            [Some(BackupNeed::NewShares), Some(BackupNeed::NewLock)]
+        );
         note_backup(&data, lock, &[lock, next]).expect("written");
         assert_eq!([due(&data, lock, Some(next)), due(&data, next, None)], [None; 2]);
         let note = fs::read_to_string(place.path().join("backed-up-shares")).expect("it is there");
@@ -145,11 +143,11 @@ mod tests {
     fn a_backup_is_due_until_one_has_the_lock() {
         let place = tempfile::tempdir().expect("a directory");
         let (data, lock) = (DataDirectory::at(place.path()), Root([1; 32]));
-        assert!(due(&data, lock, None).is_some_and(|why| why.contains("no backup")));
+        assert!(due(&data, lock, None).is_some_and(|why| why == BackupNeed::NoBackup));
         note_backup(&data, lock, &[]).expect("written");
         let note = fs::read_to_string(place.path().join("last-backup")).expect("it is there");
         assert_eq!(note, format!("0x{}\n", "01".repeat(32)));
         assert_eq!(due(&data, lock, None), None);
-        assert!(due(&data, Root([2; 32]), None).is_some_and(|why| why.contains("has changed")));
+        assert!(due(&data, Root([2; 32]), None).is_some_and(|why| why == BackupNeed::NewLock));
     }
 }

@@ -35,6 +35,7 @@ pub mod cluster_files;
 pub mod damage;
 mod data_directory;
 pub mod directory;
+pub mod disk;
 pub mod ends;
 mod error;
 pub mod exit_record;
@@ -56,6 +57,7 @@ mod read_back;
 pub mod recovery;
 pub mod row;
 pub mod selections;
+pub mod usage;
 
 pub use custody::remedy;
 pub use data_directory::DataDirectory;

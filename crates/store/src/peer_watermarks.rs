@@ -159,13 +159,20 @@ impl WatermarkFile {
 
     /// Starts a task that writes each new value of the channel to the file, until the channel closes. The watermarks of a large cluster
     /// take megabytes. To free that memory, the task moves each value out of the channel.
-    pub fn store_latest(self, mut latest: watch::Receiver<Mutex<PeerMemory>>) -> JoinHandle<()> {
+    ///
+    /// After each write, `report_failure` gets whether it has failed.
+    pub fn store_latest(
+        self,
+        mut latest: watch::Receiver<Mutex<PeerMemory>>,
+        report_failure: impl Fn(bool) + Send + 'static,
+    ) -> JoinHandle<()> {
         tokio::spawn(async move {
             let mut has_warned = false;
             while latest.changed().await.is_ok() {
                 let file = self.clone();
                 let memory = std::mem::take(&mut *latest.borrow_and_update().lock());
                 let written = tokio::task::spawn_blocking(move || file.write(&memory)).await;
+                report_failure(matches!(written, Ok(Err(_))));
                 if let Ok(Err(error)) = written
                     && !has_warned
                 {
@@ -259,7 +266,7 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let file = WatermarkFile::of(&DataDirectory::at(place.path()), LOCK);
         let (sender, latest) = watch::channel(Mutex::default());
-        let writer = file.clone().store_latest(latest);
+        let writer = file.clone().store_latest(latest, drop);
         sender.send(seen().into()).expect("it is read");
         drop(sender);
         writer.await.expect("it ends with its channel");

@@ -1,7 +1,7 @@
 //! Tells the operator of trouble, through ntfy, Telegram, Discord, Slack or a webhook (docs/operate/alerts.md).
 //!
 //! ```text
-//!   Status ──► verdict ──► situation ──► alert scheduler ──► an outbox for each receiver ──► its service
+//!   facts  ──► verdict ──► situation ──► alert scheduler ──► an outbox for each receiver ──► its service
 //!               once a second              └──► alerts.json, once a message has arrived
 //! ```
 //!
@@ -22,6 +22,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use diagnosis::risk::Risk;
+use diagnosis::status::Level;
 use eth::Slot;
 use https::web;
 use store::DataDirectory;
@@ -36,14 +38,12 @@ pub use self::receiver::{Receiver, shown_webhook};
 use self::scheduler::{AlertScheduler, Memory};
 use self::situation::{Situation, Sources};
 use crate::monitor::Monitor;
-use crate::verdict::{Facts, Level};
 
 /// The most receivers, and the most addresses for heartbeats.
 pub const MOST_RECEIVERS: usize = 8;
 
 const BETWEEN_STEPS: Duration = Duration::from_secs(1);
 const BETWEEN_HEARTBEATS: Duration = Duration::from_secs(60);
-const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
 
 /// The longest answer to a heartbeat.
 const HEARTBEAT_ANSWER_BYTES: usize = 64 << 10;
@@ -67,7 +67,6 @@ struct Shared {
     node: OnceLock<(Monitor, Instant)>,
     has_beacon_node: AtomicBool,
     is_working: AtomicBool,
-    free_bytes: parking_lot::Mutex<Option<u64>>,
 }
 
 impl Alerts {
@@ -83,7 +82,7 @@ impl Alerts {
         if config.receivers.is_empty() && config.heartbeats.is_empty() {
             return alerts;
         }
-        let file = std::path::absolute(data.path(store::names::ALERTS)).unwrap_or_default();
+        let file = data.path(store::names::ALERTS);
         // Without the file, troubles that last are told once more.
         let stored =
             std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice::<Memory>(&bytes).ok());
@@ -99,7 +98,11 @@ impl Alerts {
             let beat = alerts.clone().beat(url.clone(), BETWEEN_HEARTBEATS);
             tokio::spawn(shutdown.clone().run_until_cancelled_owned(beat));
         }
-        tokio::spawn(shutdown.clone().run_until_cancelled_owned(alerts.clone().use_disk(file, to_store)));
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(store_memory(
+            file,
+            to_store,
+            warn_unless_stored,
+        )));
         tokio::spawn(
             shutdown.clone().run_until_cancelled_owned(alerts.clone().tell(outboxes, delivered, memory)),
         );
@@ -127,6 +130,7 @@ impl Alerts {
         let mut blind_until = Slot(0);
         loop {
             sleep(BETWEEN_STEPS).await;
+            self.note_failed_receivers(&outboxes);
             // A step of the wall clock must neither end a trouble nor hold a message back.
             let now = began_s + began.elapsed().as_secs();
             let message = self.with_situation(blind_until, |situation| {
@@ -151,25 +155,31 @@ impl Alerts {
         let Some((monitor, since)) = self.0.node.get() else {
             return take(&Situation::starting(self.0.has_beacon_node.load(Ordering::Relaxed)));
         };
-        let Monitor { status, spec, .. } = monitor;
-        let now = monitor.clock.now();
-        let (changes, earnings, validators) = (status.changes(), status.earnings(), status.validators());
-        let free_bytes = *self.0.free_bytes.lock();
+        let spec = &monitor.spec;
+        let earnings = monitor.node.earnings.summary();
+        let validators = Arc::clone(&monitor.observed().validators);
+        let own_exits = monitor.observed().exits.own();
         take(&Situation::of(Sources {
-            facts: Facts::gather(&monitor.identity, usize::from(monitor.me.0), status, now, spec),
+            facts: monitor.facts(),
             peer_names: &monitor.identity.peers,
             spec,
-            slot: spec.slot_at_ns(now.0),
+            slot: spec.slot_at_ns(monitor.clock.now().0),
             slots_since_start: since.elapsed().as_secs() * 1_000 / spec.slot_duration_ms.max(1),
             blind_until,
-            free_bytes,
-            backup_due: status.backup_due(),
-            changes: &changes,
             earnings: earnings.as_deref(),
-            fees: status.fees(),
+            fees: monitor.node.earnings.fees(),
             validators: &validators,
-            own_exits: status.exits.own(),
+            own_exits,
         }))
+    }
+
+    /// A receiver that fails cannot tell the operator so, but the status can.
+    fn note_failed_receivers(&self, outboxes: &[Arc<Outbox>]) {
+        let Some((monitor, _)) = self.0.node.get() else { return };
+        for (position, outbox) in outboxes.iter().enumerate() {
+            let has_failed = outbox.has_failed_lately();
+            monitor.observed().note_risk(Risk::AlertUndelivered(position), has_failed);
+        }
     }
 
     async fn beat(self, url: Url, pause: Duration) {
@@ -189,27 +199,28 @@ impl Alerts {
             next.await;
         }
     }
+}
 
-    /// Stores the memory and measures the free space. A disk that hangs holds up only this task.
-    async fn use_disk(self, file: PathBuf, mut memory: watch::Receiver<Option<Memory>>) {
-        let mut json: Option<Vec<u8>> = None;
-        loop {
-            let file = file.clone();
-            let measured = tokio::task::spawn_blocking(move || {
-                if let Some(Err(error)) = json.map(|json| store::directory::replace_file(&file, &json, 0o600))
-                {
-                    tracing::warn!(topic = "alerts", %error, "cannot store what was told, so a restart may repeat it");
-                }
-                crate::disk::free_space(file.parent()?).ok()
-            });
-            let free_bytes = measured.await.ok().flatten();
-            *self.0.free_bytes.lock() = free_bytes;
-            json = match tokio::time::timeout(BETWEEN_DISK_CHECKS, memory.changed()).await {
-                Ok(Ok(())) => serde_json::to_vec(&*memory.borrow_and_update()).ok(),
-                Ok(Err(_)) => return,
-                Err(_) => None,
-            };
+/// Stores what has been told. A disk that hangs holds up only this task.
+async fn store_memory(
+    file: PathBuf,
+    mut memory: watch::Receiver<Option<Memory>>,
+    report: impl Fn(Result<(), store::Error>),
+) {
+    while memory.changed().await.is_ok() {
+        let Ok(json) = serde_json::to_vec(&*memory.borrow_and_update()) else { continue };
+        let file = file.clone();
+        let written =
+            tokio::task::spawn_blocking(move || store::directory::replace_file(&file, &json, 0o600)).await;
+        if let Ok(written) = written {
+            report(written);
         }
+    }
+}
+
+fn warn_unless_stored(written: Result<(), store::Error>) {
+    if let Err(error) = written {
+        tracing::warn!(topic = "alerts", %error, "cannot store what was told, so a restart may repeat it");
     }
 }
 

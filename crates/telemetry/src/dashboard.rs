@@ -3,15 +3,13 @@
 //! It only reads. Whatever a peer, a beacon node or an operator named is set as text by the page, and the content security policy
 //! allows no other script.
 
-mod beacon_nodes;
 mod chart;
 mod earnings;
-mod outlook;
-mod snapshot;
 mod validators;
 
 use std::convert::Infallible;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -21,14 +19,11 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use https::web;
+use diagnosis::{NodeStatus, diagnose};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use self::snapshot::Snapshot;
-use crate::Error;
 use crate::monitor::Monitor;
-use crate::verdict::Verdict;
 
 /// The shortest pause between two events of one page.
 const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
@@ -82,28 +77,52 @@ struct Extent {
     brief: bool,
 }
 
+/// The status, with the parts that only the page reads.
+#[derive(Serialize)]
+struct PageData {
+    #[serde(flatten)]
+    status: NodeStatus,
+    stake: validators::Stake,
+    /// `None` until the node has read its history.
+    earnings: Option<earnings::Earnings>,
+    /// Of the charts' lines, in their order.
+    colours: &'static [(u8, u8, u8)],
+}
+
 async fn status(State(monitor): State<Monitor>, Query(extent): Query<Extent>) -> Response {
-    let (readiness, now) = (monitor.readiness(), monitor.clock.now());
-    let me = usize::from(monitor.me.0);
-    let snapshot = Snapshot::take(&monitor.identity, me, &monitor.status, readiness, now, &monitor.spec);
-    json(&if extent.brief { snapshot } else { snapshot.with_validators(&monitor.status) })
+    let Monitor { identity, me, clock, spec, .. } = &monitor;
+    let observed = monitor.observed();
+    let mut status = NodeStatus::of(identity, me.0.into(), &observed, clock.now(), spec);
+    let summaries = Arc::clone(&observed.validators);
+    let on_chain = observed.history.validators();
+    drop(observed);
+    if !extent.brief {
+        status.list_validators(&on_chain);
+    }
+    json(&PageData {
+        status,
+        stake: validators::Stake::of(identity.validators, &summaries),
+        earnings: monitor.node.earnings.summary().as_deref().map(earnings::Earnings::of),
+        colours: &chart::COLOURS,
+    })
 }
 
 async fn validators(State(monitor): State<Monitor>, Query(wanted): Query<validators::Wanted>) -> Response {
-    let earnings = monitor.status.earnings().unwrap_or_default();
-    match wanted.page(&monitor.status.validators(), &earnings.validators) {
+    let earnings = monitor.node.earnings.summary().unwrap_or_default();
+    let validators = Arc::clone(&monitor.observed().validators);
+    match wanted.page(&validators, &earnings.validators) {
         Ok(page) => json(&page),
         Err(why) => (StatusCode::BAD_REQUEST, why).into_response(),
     }
 }
 
-async fn exits(State(monitor): State<Monitor>) -> impl IntoResponse {
-    let json = serde_json::to_vec(&monitor.status.exits.all()).expect("keys and epochs are text in JSON");
-    ([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")], json)
+async fn exits(State(monitor): State<Monitor>) -> Response {
+    let exits = monitor.observed().exits.all();
+    json(&exits)
 }
 
 async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wanted>) -> Response {
-    let lines = wanted.lines(&monitor.status.history.known(), monitor.identity.peers.len());
+    let lines = wanted.lines(&monitor.observed().history, monitor.identity.peers.len());
     match wanted.draw(&lines, &monitor.spec) {
         Some(svg) => ([(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")], svg)
             .into_response(),
@@ -120,9 +139,9 @@ async fn events(State(monitor): State<Monitor>) -> Response {
     let events = futures::stream::unfold((monitor, None, follower), |(monitor, told, follower)| async move {
         loop {
             tokio::time::sleep(BETWEEN_EVENTS).await;
-            let (now, count) = (monitor.clock.now(), monitor.status.history.changes());
-            let me = usize::from(monitor.me.0);
-            let verdict = Verdict::now(&monitor.identity, me, &monitor.status, now, &monitor.spec);
+            let now = monitor.clock.now();
+            let count = monitor.observed().history.changes();
+            let verdict = diagnose(&monitor.facts());
             let state = Some((count, verdict.title, monitor.spec.slot_at_ns(now.0)));
             if state != told {
                 return Some((
@@ -178,33 +197,6 @@ fn is_known_host(host: &str) -> bool {
     name.parse::<IpAddr>().is_ok()
         || name.eq_ignore_ascii_case("localhost")
         || (!own.trim().is_empty() && name.eq_ignore_ascii_case(own.trim()))
-}
-
-/// Longest state of a node; it has room for 100,000 validators.
-const STATUS_MAX: usize = 64 << 20;
-
-/// Fetches the state of a running node from its monitoring address, usually as a [`NodeStatus`](crate::NodeStatus).
-///
-/// # Errors
-/// It does not answer, or not with its state.
-pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -> Result<T, Error> {
-    let failed = |why| Error::NoStatus { address, why };
-    let fetch = |path| web::get_at(address, path, STATUS_MAX);
-    let answers = |why: &str, status: StatusCode| why.contains(&status.to_string());
-    let json = match fetch("/status.json").await {
-        Ok(json) => json,
-        // Until a beacon node answers, a node serves only its metrics and its readiness.
-        Err(why)
-            if answers(&why, StatusCode::NOT_FOUND)
-                && fetch("/readyz")
-                    .await
-                    .is_err_and(|why| answers(&why, StatusCode::SERVICE_UNAVAILABLE)) =>
-        {
-            return Err(Error::Waiting { address });
-        }
-        Err(why) => return Err(failed(why)),
-    };
-    serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 
 #[cfg(test)]

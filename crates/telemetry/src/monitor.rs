@@ -10,8 +10,11 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::Client;
 use beacon::server::ServerConfig;
+use diagnosis::explanation::readiness_text;
+use diagnosis::status::Verdict;
+use diagnosis::{Facts, Identity, Observations, Readiness, diagnose};
 use eth::Spec;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -22,14 +25,8 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::health::HealthChecks;
-use crate::metrics::{Identity, Metrics};
+use crate::metrics::Metrics;
 use crate::starting;
-use crate::status::{BETWEEN_LOOKS, Readiness, Status};
-use crate::verdict::Verdict;
-
-/// While a peer says that it cannot do its duties, it is asked again at every so many looks. Otherwise its recovery would stay
-/// unknown for a minute.
-const ASK_AGAIN_AFTER: u64 = 5;
 
 /// The server at the monitoring address. It starts before the node has a beacon node, and gets the node's pages later.
 pub struct Endpoint {
@@ -79,10 +76,8 @@ impl Endpoint {
         *self.begin.lock() = Some(cluster::utc_time(time));
     }
 
-    /// Watches the peers and makes the health checks of the running node until the shutdown.
+    /// Makes the health checks of the running node until the shutdown.
     pub fn check_health(&self, monitor: Monitor, host: net::Host, client: Client, wants_builders: bool) {
-        let peers = monitor.clone().watch_peers(host.clone());
-        tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(peers));
         let health = monitor.health.clone();
         let read = move || monitor.metrics.read(monitor.readiness(), &host, &client, wants_builders);
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(health.run(read)));
@@ -104,11 +99,20 @@ impl Endpoint {
     }
 }
 
+/// What a running node lets monitoring read.
+#[derive(Clone, Default)]
+pub struct NodeData {
+    /// What it has observed.
+    pub observations: Arc<Mutex<Observations>>,
+    /// What its validators have earned.
+    pub earnings: Arc<earnings::Latest>,
+}
+
 /// What the endpoint reports of a running node.
 #[derive(Clone)]
 pub struct Monitor {
     registry: Arc<Registry>,
-    pub(crate) status: Arc<Status>,
+    pub(crate) node: NodeData,
     pub(crate) clock: Clock,
     pub(crate) spec: Arc<Spec>,
     metrics: Metrics,
@@ -123,7 +127,7 @@ impl Monitor {
     pub fn new(
         mut registry: Registry,
         metrics: Metrics,
-        status: Arc<Status>,
+        node: NodeData,
         clock: Clock,
         spec: Arc<Spec>,
         identity: Identity,
@@ -132,7 +136,7 @@ impl Monitor {
         let health = HealthChecks::register(&mut registry);
         Monitor {
             registry: Arc::new(registry),
-            status,
+            node,
             clock,
             spec,
             metrics,
@@ -142,39 +146,38 @@ impl Monitor {
         }
     }
 
-    /// The readiness now. It also updates the gauges that depend on the time.
-    pub(crate) fn readiness(&self) -> Readiness {
-        let now = self.clock.now();
-        let readiness = self.status.readiness(now, &self.spec);
-        self.metrics.ready(readiness as i64);
-        self.metrics.unsigned(&self.status.unsigned(now, &self.spec));
-        readiness
+    /// The facts of this moment.
+    pub(crate) fn facts(&self) -> Facts {
+        Facts::gather(&self.identity, self.me.0.into(), &self.observed(), self.clock.now(), &self.spec)
     }
 
-    async fn watch_peers(self, host: net::Host) {
-        for look in 1.. {
-            tokio::time::sleep(BETWEEN_LOOKS).await;
-            let connected = host.connected();
-            let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != self.me);
-            let answers = others.zip(host.peer_readings()).map(|(peer, read)| (peer, read.round_trips.1));
-            self.status.liveness.look(answers.filter(|(peer, _)| connected.contains(peer)), self.clock.now());
-            let is_unable = |peer: &PeerIndex| {
-                self.status.peers.get(*peer).is_some_and(|told| told.is_able == Some(false))
-            };
-            // The brake mostly stops the peers too, and they are released one by one.
-            let is_braked = self.status.state().withheld == Some(duty::Reason::Brake);
-            if look % ASK_AGAIN_AFTER == 0 && (is_braked || connected.iter().any(is_unable)) {
-                host.refresh_peer_info();
-            }
-        }
+    /// Locks the observations. Duties wait meanwhile.
+    pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
+        self.node.observations.lock()
+    }
+
+    /// The readiness now. It also updates the gauges that depend on the time.
+    fn readiness(&self) -> Readiness {
+        let now = self.clock.now();
+        let readiness = self.observed().readiness(now, &self.spec);
+        let unsigned = self.observed().unsigned(now, &self.spec);
+        self.metrics.ready(readiness as i64);
+        self.metrics.unsigned(&unsigned);
+        readiness
     }
 }
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     monitor.readiness();
-    let Monitor { identity, me, status, clock, spec, .. } = &monitor;
-    Verdict::now(identity, me.0.into(), status, clock.now(), spec).show_losses(&monitor.metrics);
+    show_losses(&diagnose(&monitor.facts()), &monitor.metrics);
     page(&monitor.registry)
+}
+
+/// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on.
+pub(crate) fn show_losses(verdict: &Verdict, metrics: &Metrics) {
+    for what in diagnosis::losses::names() {
+        metrics.losing(what, verdict.troubles.iter().any(|trouble| trouble.key.name() == what));
+    }
 }
 
 fn page(registry: &Registry) -> impl IntoResponse + use<> {
@@ -187,8 +190,8 @@ fn page(registry: &Registry) -> impl IntoResponse + use<> {
 }
 
 async fn readyz(State(monitor): State<Monitor>) -> (StatusCode, String) {
-    let readiness = monitor.readiness();
-    (status_code(readiness), monitor.status.explain(readiness, monitor.clock.now(), &monitor.spec))
+    let facts = monitor.facts();
+    (status_code(facts.readiness), readiness_text(&facts))
 }
 
 fn status_code(readiness: Readiness) -> StatusCode {
@@ -197,7 +200,6 @@ fn status_code(readiness: Readiness) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
-    use duty::Time;
     use eth::{Fork, Genesis, Preset, Root, Version};
 
     use super::*;
@@ -221,8 +223,7 @@ mod tests {
         };
         let spec = Arc::new(Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu));
         let (mut registry, identity) = (Registry::default(), Identity::default());
-        let (metrics, status) =
-            (Metrics::register(&mut registry, &identity, 0), Arc::new(Status::new(0, Time(0))));
+        let (metrics, status) = (Metrics::register(&mut registry, &identity, 0), NodeData::default());
         let monitor =
             Monitor::new(registry, metrics, status, Clock::new(genesis_time), spec, identity, PeerIndex(0));
         endpoint.show(monitor, Router::new().route("/more", get(|| async { "more" })));

@@ -6,16 +6,17 @@ mod rollback;
 mod start;
 
 use cluster::words::count;
+use diagnosis::Observations;
+use diagnosis::observations::BeaconNode;
+use diagnosis::protocol::{self, leader_of};
 use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, LeaderShare, Notice, Reason, SkipCause, Step};
+use parking_lot::Mutex;
+pub use preferences::without_preferences;
 use qbft::{PeerIndex, Round};
 use slashing::Refusal;
+pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_lasting_trouble};
-use crate::protocol::{self, leader_of};
-use crate::status::{BeaconNode, Status};
-
-pub use preferences::without_preferences;
-pub use start::{at_switch, since_start};
 
 /// In place of the advice for validator clients, if the node signs itself.
 const OWN_SELECTION_MISSING: &str = "Nothing signed this selection. The node may still have been decrypting its keystores, or a remote \
@@ -27,12 +28,12 @@ const TOLD_ROUNDS: u64 = 4;
 /// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
 pub fn log(
     notice: &Notice,
-    status: &Status,
+    status: &Mutex<Observations>,
     peer_name: impl Fn(PeerIndex) -> String,
     is_connected: impl Fn(PeerIndex) -> bool,
 ) {
     let true_leader = |duty: &Duty, round: &Round, leader: &PeerIndex| {
-        leader_of(*duty, *round, *leader, status.protocol().as_ref().is_some_and(protocol::is_fast))
+        leader_of(*duty, *round, *leader, status.lock().protocol.as_ref().is_some_and(protocol::is_fast))
     };
     // Without a quorum each duty continues for an epoch with a round each second: the first rounds are enough.
     let is_news = |round: &Round, leader: Option<PeerIndex>| {
@@ -42,7 +43,7 @@ pub fn log(
         Notice::LedgerBehind { .. }
         | Notice::DoppelgangerFound { .. }
         | Notice::DoppelgangerCheckEnded(_)
-            if status.is_restored() =>
+            if status.lock().is_restored =>
         {
             rollback::log_after_restore(notice);
         }
@@ -52,7 +53,9 @@ pub fn log(
                 "the operator has acknowledged every slashing, so the brake does not hold this node"
             );
         }
-        Notice::Brake(slashed) => tracing::error!(topic = "ledger", "{}", crate::status::brake_text(slashed)),
+        Notice::Brake(slashed) => {
+            tracing::error!(topic = "ledger", "{}", diagnosis::explanation::brake(slashed).text())
+        }
         // A slashing is logged once, when the chain shows it.
         Notice::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
         | Notice::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
@@ -62,7 +65,7 @@ pub fn log(
         // The outage has its own lines, and this node does not see meanwhile what its peers do without it.
         Notice::Over(DutyReport { duty, missed: Some(reason), .. })
         | Notice::ValueRefused { duty, reason, .. }
-            if status.state().beacon == BeaconNode::Down && reason.step() != Step::Permit =>
+            if status.lock().beacon == Some(BeaconNode::Down) && reason.step() != Step::Permit =>
         {
             tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "no beacon node answers, so this node has not done its part");
         }
@@ -193,8 +196,9 @@ pub fn log(
             let absent: Vec<String> = blamed.map(|peer| peer_name(*peer)).collect();
             let has_failed = report.missed == Some(Reason::LeaderDidNotPublish);
             let leader =
-                has_failed.then(|| status.history.known().leader_of_block(report.duty.slot)).flatten();
-            over(report, &absent, leader.map(peer_name), status.signs_itself());
+                if has_failed { status.lock().history.leader_of_block(report.duty.slot) } else { None };
+            let signs_itself = status.lock().signers.is_some();
+            over(report, &absent, leader.map(peer_name), signs_itself);
         }
         // The runtime knows the beacon node's name and its latest problem.
         Notice::BeaconNodes(_) | Notice::BeaconNode { .. } => {}
@@ -284,8 +288,9 @@ mod tests {
 
     /// The lines that the notices cause from the level of information on, in a cluster of that protocol whose nodes are all connected.
     fn logged(protocol: &ClusterProtocol, notices: &[Notice]) -> Vec<String> {
-        let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
-        status.set_protocol(protocol);
+        let (status, file) =
+            (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));
+        status.lock().protocol = Some(protocol.clone());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
             notices
@@ -311,8 +316,9 @@ mod tests {
     #[test]
     fn an_outage_of_the_beacon_nodes_and_a_slashing_cause_no_line_for_each_duty() {
         let lines = |beacon, reason| {
-            let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
-            status.update(|state| state.beacon = beacon);
+            let (status, file) =
+                (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));
+            status.lock().beacon = Some(beacon);
             let (duty, key) = (
                 Duty::new(eth::Slot(5), DutyKind::Attester),
                 cluster::GroupKey(eth::PublicKeyBytes([7; 48])),

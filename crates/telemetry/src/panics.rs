@@ -6,30 +6,10 @@
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::PanicHookInfo;
-use std::sync::atomic::{AtomicUsize, Ordering};
+
+use net::Vital;
 
 use crate::logging;
-
-/// How many [`Vital`] there are.
-static VITAL: AtomicUsize = AtomicUsize::new(0);
-
-/// While this lives, a panic ends the process. Afterwards it does not, because tasks may panic when their runtime is taken down
-/// around them, and that must not spoil a clean end or a restart.
-pub struct Vital(());
-
-impl Vital {
-    /// Makes panics end the process until the result is dropped.
-    pub fn begin() -> Vital {
-        VITAL.fetch_add(1, Ordering::SeqCst);
-        Vital(())
-    }
-}
-
-impl Drop for Vital {
-    fn drop(&mut self) {
-        VITAL.fetch_sub(1, Ordering::SeqCst);
-    }
-}
 
 /// Lets a panic end the process with code 1, for as long as a node, a ceremony or a relay runs in it.
 ///
@@ -37,7 +17,7 @@ impl Drop for Vital {
 pub fn end_the_process() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if VITAL.load(Ordering::SeqCst) == 0 {
+        if !Vital::exists() {
             usual(panic);
         } else if net::is_contained() || beacon::server::is_serving_connection() {
             let why = describe(panic);

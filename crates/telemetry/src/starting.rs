@@ -1,22 +1,17 @@
 //! What a node shows while it waits for its start, and has no dashboard yet.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::Html;
 use axum::routing::get;
-use https::web;
+use diagnosis::Readiness;
+use diagnosis::status::STARTING_PATH;
+use diagnosis::words::sentence;
 use parking_lot::Mutex;
 
-use crate::status::Readiness;
-use crate::verdict::sentence;
-
-/// Serves the title of a node that waits for its key shares to begin.
-const PATH: &str = "/starting";
-
-/// What such a node needs of its operator.
+/// What a node whose key shares have not begun needs of its operator.
 pub const NOTHING_TO_DO: &str =
     "Nothing. Keep the node running: it connects to its peers and signs by itself when its key shares begin.";
 
@@ -49,11 +44,5 @@ pub(crate) fn routes(readiness: Readiness, begin: &Begin) -> Router {
     };
     Router::new()
         .route("/", get(move || std::future::ready(page())))
-        .route(PATH, get(move || std::future::ready(title().ok_or(StatusCode::NOT_FOUND))))
-}
-
-/// The title of the node at this monitoring address, if it waits for its key shares to begin.
-pub async fn fetch_title(address: SocketAddr) -> Option<String> {
-    let title = String::from_utf8(web::get_at(address, PATH, 256).await.ok()?.to_vec()).ok()?;
-    title.starts_with("Starting: ").then_some(title)
+        .route(STARTING_PATH, get(move || std::future::ready(title().ok_or(StatusCode::NOT_FOUND))))
 }

@@ -11,11 +11,15 @@ use std::collections::BTreeSet;
 
 use beacon::api::block::Block;
 use cluster::GroupKey;
+use diagnosis::risk::Risk;
 use duty::{Duty, DutyKind, Head, Input, OpenDuty, Seat};
 use eth::{Fork, Root, Slot};
 use tokio::sync::mpsc;
 
 use super::ChainClient;
+
+/// A block on which the cluster has not decided is a finding for a day, so that the operator does not miss it.
+const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
     /// The input for the engine if the head is the decided block of an open proposal. From Gloas on this node publishes it too.
@@ -102,6 +106,8 @@ impl ChainClient {
                 "the beacon node has a block of the validator that the cluster did not decide on. Find out what else signs \
                  with its key"
             );
+            let end = self.config.clock.now().plus_ms(FOREIGN_BLOCK_SHOWN_MS);
+            self.config.status.update(|state| state.note_risk_until(Risk::ForeignBlock, end));
             return false;
         }
         self.await_block(duty, block.root);

@@ -14,11 +14,12 @@ use std::time::Duration;
 
 use beacon::api::Syncing;
 use beacon::client::{ClientName, ClientNames};
+use diagnosis::observations::BeaconNode;
+use diagnosis::risk::Lapse;
 use duty::beacon_nodes::{ClientCode, Clients, Condition, Layer, Overview, Ranking, SyncStatus};
 use duty::{BeaconNodeId, Input};
 use eth::Slot;
 use telemetry::notices;
-use telemetry::status::{BeaconNode, Lapse};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -170,7 +171,7 @@ impl ChainClient {
 
     /// Drops what was polled of a spare that is no longer needed.
     pub(super) fn forget_endpoint(&self, position: usize) {
-        self.config.status.lapses.note(Lapse::Events(position), None);
+        self.config.status.note_lapse(Lapse::Events(position), None);
         self.find(|findings| {
             findings.statuses.remove(&position);
             findings.synced_since.remove(&position);
@@ -203,7 +204,7 @@ impl ChainClient {
         if let BeaconNode::Up { peers: Some(peers), .. } = beacon {
             self.config.metrics.upstream.peers(peers);
         }
-        self.config.status.update(|state| state.beacon = beacon);
+        self.config.status.update(|state| state.beacon = Some(beacon));
     }
 
     /// Has the beacon nodes asked in this order from now on.
@@ -220,7 +221,6 @@ impl ChainClient {
 
     /// Takes the engine's review of the beacon nodes.
     pub(crate) fn reviewed(&self, overview: &Arc<Overview>) {
-        self.config.status.set_beacon_overview(Arc::clone(overview));
         self.find(|findings| findings.overview = Arc::clone(overview));
     }
 

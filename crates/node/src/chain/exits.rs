@@ -9,8 +9,8 @@ use std::time::Duration;
 use beacon::Problem;
 use beacon::api::ValidatorStatus;
 use cluster::GroupKey;
+use diagnosis::exits::Outcome;
 use eth::SignedVoluntaryExit;
-use telemetry::exits::Outcome;
 use tokio::task::spawn_blocking;
 
 use super::ChainClient;
@@ -135,7 +135,7 @@ impl ChainClient {
 
     /// Tells the operator what became of a complete exit, whenever that changes.
     fn note_exit(&self, key: GroupKey, exit: &SignedVoluntaryExit, outcome: Outcome, why: &str) {
-        if self.config.status.exits.set_outcome(key, outcome) == Some(outcome) {
+        if self.config.status.update(|state| state.exits.set_outcome(key, outcome)) == Some(outcome) {
             return;
         }
         let validator = exit.message.validator_index.0;

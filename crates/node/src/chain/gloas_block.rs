@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use beacon::api::payment::Terms;
 use beacon::client::{Client, ProducedBlock};
+use diagnosis::facts::LostBids;
 use duty::chain::BIDS_PATIENCE_MS;
 use duty::{Duty, DutyKind, Head, HeadPayload, Input};
 use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot};
 use futures::future::maybe_done;
-use telemetry::status::LostBids;
 
 use super::ChainClient;
 
@@ -96,7 +96,7 @@ impl ChainClient {
         if boost_factor > 0 && !unsigned.is_empty() {
             lost = Some(LostBids::Unsigned(unsigned));
         }
-        self.config.status.builders.lock().note_request(slot, lost);
+        self.config.status.update(|state| state.builders.note_request(slot, lost));
         Ok(block)
     }
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use beacon::api::{BlockSummary, HeadEvent};
 use beacon::client::{EventItem, Limits};
+use diagnosis::risk::Lapse;
 use duty::{BeaconNodeId, Head, Input};
 use eth::Root;
 use futures::{Stream, StreamExt};
-use telemetry::status::Lapse;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, sleep_until};
 
@@ -186,7 +186,7 @@ impl ChainClient {
     }
 
     fn tell_of_silence(&self, position: usize, endpoint: &str, is_silent: bool) {
-        self.config.status.lapses.note(Lapse::Events(position), is_silent.then(String::new));
+        self.config.status.note_lapse(Lapse::Events(position), is_silent.then(String::new));
         if is_silent {
             tracing::warn!(
                 topic = "sse",

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use beacon::api::block::Block;
 use beacon::client::AtSlot;
+use diagnosis::history::Inclusion;
 use duty::{Duty, DutyKind, Publication};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
 use parking_lot::MutexGuard;
-use telemetry::history::Inclusion;
 
 use super::ChainClient;
 use crate::config::OptionalRequests;
@@ -125,10 +125,9 @@ impl ChainClient {
                 let found = voters.iter().filter(|voter| awaited.validators.remove(voter)).count();
                 let is_overdue = is_last || slot.0 > duty.slot.0 + GRACE_SLOTS;
                 let left_out = if is_overdue { awaited.validators.len() } else { 0 };
-                self.config
-                    .status
-                    .history
-                    .note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out));
+                self.config.status.update(|state| {
+                    state.history.note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out))
+                });
                 if left_out > 0 && !std::mem::replace(&mut awaited.is_counted, true) {
                     self.config.metrics.upstream.left_out(duty.kind, left_out);
                     tracing::debug!(topic = "tracker", %duty, validators = left_out, "the chain has left out published signatures");
@@ -200,7 +199,9 @@ impl ChainClient {
             is_on_chain = found.included > 0;
             let is_buried = is_on_chain && self.state.head.lock().is_some_and(|head| head.slot > slot);
             buried_at = reorganisations.filter(|_| is_buried);
-            self.config.status.history.note_inclusion(duty, |inclusion| *inclusion = found);
+            self.config
+                .status
+                .update(|state| state.history.note_inclusion(duty, |inclusion| *inclusion = found));
         }
         self.state.unchecked_blocks.lock().extend(is_on_chain.then_some((slot, block)));
         self.watched_blocks().remove(&block);
@@ -286,18 +287,16 @@ mod tests {
         };
         chain.await_inclusion(duty, &Publication::Attestations([11, 12, 13].map(vote).to_vec()), &[1]);
         let input = Input::Published { duty, seats: Vec::new(), accepted: true };
-        chain.config.status.history.happened(&input, Time(0), &chain.config.spec);
+        chain.config.status.update(|state| state.history.happened(&input, Time(0), &chain.config.spec));
         chain
     }
 
     async fn known_at(chain: &ChainClient, duty: Duty, head: u64) -> (usize, Option<Slot>, usize) {
         chain.search_before(Slot(head)).await;
         let mut known = None;
-        chain
-            .config
-            .status
-            .history
-            .note_inclusion(duty, |it| known = Some((it.included, it.included_in, it.left_out)));
+        chain.config.status.update(|state| {
+            state.history.note_inclusion(duty, |it| known = Some((it.included, it.included_in, it.left_out)))
+        });
         known.expect("the duty is in the history")
     }
 

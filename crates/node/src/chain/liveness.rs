@@ -53,7 +53,7 @@ impl ChainClient {
             );
             return None;
         };
-        let condition = match self.config.status.is_restored() {
+        let condition = match self.config.status.read(|state| state.is_restored) {
             true => {
                 "Only if all other operators confirm that the key shares have not changed since the backup"
             }

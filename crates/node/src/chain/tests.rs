@@ -27,9 +27,8 @@ mod registrations;
 mod several;
 mod upkeep;
 
+use diagnosis::{Identity, Readiness};
 use store::clock::Clock;
-use telemetry::metrics::Identity;
-use telemetry::status::Readiness;
 
 use super::*;
 
@@ -275,7 +274,7 @@ async fn a_refused_kind_of_duties_affects_no_other_kind_and_then_the_readiness()
     let ask = || async {
         let Input::Resolved(duties) = chain.clone().resolved(now).await else { panic!("some are told") };
         assert_eq!(duties.attesters.len(), 1);
-        let readiness = chain.config.status.readiness(chain.config.clock.now(), &spec);
+        let readiness = chain.config.status.read(|state| state.readiness(chain.config.clock.now(), &spec));
         (duties.unknown.into_iter().collect::<Vec<_>>(), readiness == Readiness::DutiesUnknown)
     };
     assert_eq!(ask().await, (vec![DutyKind::Proposer], false));

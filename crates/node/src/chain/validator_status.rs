@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{GroupKey, Lock, utc_time};
+use diagnosis::exits::OpenExit;
+use diagnosis::validator_status::{Stage, ValidatorSummary};
 use eth::Epoch;
 use staking::validator_status::{Facts, summaries};
 use store::clock::unix_now;
-use telemetry::exits::OpenExit;
-use telemetry::validator_status::{Stage, ValidatorSummary};
 
 use super::ChainClient;
 use super::pace::{Effort, Pace};
@@ -52,16 +52,18 @@ impl ChainClient {
                 self.read_queues(&lock, &mut facts, &mut due, &mut pace).await;
                 is_known = true;
             }
-            log.exits(status.exits.all(), lock.definition.threshold);
+            log.exits(status.read(|state| state.exits.all()), lock.definition.threshold);
             if !is_known {
                 continue;
             }
             // An epoch that the chain has fixed, or another fee recipient, comes without a new answer.
             let latest = self.summaries(&lock, &facts);
-            if latest != *status.validators() {
+            if latest != *status.read(|state| Arc::clone(&state.validators)) {
                 log.stages(&latest);
-                status.exits.forget(|key| log.stages.get(key).is_some_and(|stage| *stage > Stage::Active));
-                status.set_validators(Arc::new(latest));
+                status.update(|state| {
+                    state.exits.forget(|key| log.stages.get(key).is_some_and(|stage| *stage > Stage::Active));
+                    state.validators = Arc::new(latest);
+                });
             }
         }
     }

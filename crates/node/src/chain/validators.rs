@@ -136,7 +136,7 @@ impl ChainClient {
             self.config.status.update(|state| state.client_heard_at = self.config.clock.now());
         }
         self.config.metrics.upstream.validators(Arc::clone(validators));
-        self.config.status.history.set_validators(Arc::clone(validators));
+        self.config.status.set_chain_validators(Arc::clone(validators));
         self.stop_slashed(validators).await;
         self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators));
         // If two keys have had one index, the latest answer decides.

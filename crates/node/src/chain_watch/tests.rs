@@ -380,7 +380,7 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
             [&scene.first, &scene.second].map(|mock| mock.url.as_str().trim_end_matches('/'));
         let sides =
             format!("GLOAS_FORK_EPOCH is {} at {second}, and this node follows none, with {first}.", ahead());
-        assert_eq!(node.status.fork_dissent(), Some(sides));
+        assert_eq!(node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)), Some(sides));
 
         scene.first.tell(None);
         drop(node);
@@ -388,6 +388,9 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
         assert_eq!(node.chain.spec, truth(), "the outdated one alone does not bring the fork back");
         scene.second.tell(Some(truth()));
         scene.second.is_heard(&node.shutdown).await;
-        assert!(node.status.fork_dissent().is_none() && !node.shutdown.is_cancelled());
+        assert!(
+            node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)).is_none()
+                && !node.shutdown.is_cancelled()
+        );
     }
 }

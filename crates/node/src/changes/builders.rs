@@ -24,9 +24,10 @@ pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(
     let has_any_list = has_cluster_list || has_builders_in_settings;
     let are_builders_missing = builders.are_wanted() && !has_any_list;
     let differing = reports.differing_from(&own_report(context));
-    let mut status = context.status.builders.lock();
-    status.are_unlisted = are_builders_missing;
-    status.differing = differing;
+    context.status.update(|state| {
+        state.builders.are_unlisted = are_builders_missing;
+        state.builders.differing = differing;
+    });
     Ok(())
 }
 

@@ -11,7 +11,6 @@ use signer::{KeyTable, ShareSources};
 use store::clock::Clock;
 use store::fees::Registrations;
 use store::lock_rotation::LockRotation;
-use telemetry::status::Status;
 use tokio_util::sync::CancellationToken;
 
 use super::ends::KnownEnds;
@@ -22,6 +21,7 @@ use crate::heard::Heard;
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
 use crate::restart::RestartRequest;
+use crate::status::Status;
 
 /// The handles and state of a running node. They are shared by the tasks that carry out cluster changes.
 pub(crate) struct Context {

@@ -4,7 +4,6 @@
 mod jobs;
 mod keys;
 mod reading;
-mod shares_text;
 mod texts;
 
 use std::sync::Arc;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use change::{Board, Entry, Id, State};
+use change::{Board, Content, Entry, Id, State};
+use diagnosis::risk::{Risk, StoredFile};
+use diagnosis::status::{Change, ChangeKind};
 use qbft::PeerIndex;
 use store::clock::unix_now;
-use telemetry::changes::ChangeView;
 
 use super::context::Context;
 
@@ -27,6 +28,7 @@ impl Report {
 
     /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
     pub(super) fn log_failure(&mut self, error: &str) {
+        self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), true);
         let previous = self.trouble.replace(error.to_owned());
         if previous.as_deref() != Some(error) {
             tracing::warn!(
@@ -58,17 +60,18 @@ impl Report {
             if entry.approved().contains(&board.me()) {
                 let exits = entry.content().exits(board.lock());
                 let exiting_validators = exits.into_iter().map(|(key, _)| key);
-                self.context.status.exits.note_own(exiting_validators);
+                self.context.status.update(|state| state.exits.note_own(exiting_validators));
             }
             states.insert(entry.id, state);
             views.push(view);
         }
         self.logged = Some(states);
         drop_oldest_closed(&mut views);
-        self.context.status.set_changes(views);
+        self.context.status.update(|state| state.changes = views);
+        self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
     }
 
-    fn view(&self, board: &Board, entry: &Entry, progress: Option<&str>, now: u64) -> ChangeView {
+    fn view(&self, board: &Board, entry: &Entry, progress: Option<&str>, now: u64) -> Change {
         let name = |operator| self.context.host.operator(operator);
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
@@ -76,8 +79,13 @@ impl Report {
         // switched to the new lock yet.
         let is_under_way = entry.content().changes_lock() && matches!(state, State::Agreed | State::Done);
         let progress = if is_under_way { progress } else { None };
-        ChangeView {
+        Change {
             id: entry.id.to_string(),
+            kind: match entry.content() {
+                Content::Builders(_) => ChangeKind::Builders,
+                Content::ReplaceOperator { .. } => ChangeKind::ReplaceOperator,
+                _ => ChangeKind::Other,
+            },
             title: entry.content().title(),
             author: name(entry.author),
             state: progress.map_or_else(|| entry.state_text(now), |progress| format!("approved; {progress}")),
@@ -91,7 +99,7 @@ impl Report {
 }
 
 /// Drops the oldest closed suggestions, so that at most `CLOSED` of them remain. `views` is sorted from old to new.
-fn drop_oldest_closed(views: &mut Vec<ChangeView>) {
+fn drop_oldest_closed(views: &mut Vec<Change>) {
     let mut surplus = views.iter().filter(|view| view.is_closed).count().saturating_sub(CLOSED);
     views.retain(|view| {
         if view.is_closed && surplus > 0 {
@@ -103,8 +111,8 @@ fn drop_oldest_closed(views: &mut Vec<ChangeView>) {
 }
 
 /// Logs a suggested change. `state` says in words how far the change has got, and comes from `Entry::state_text`.
-fn log(view: &ChangeView, state: &str) {
-    let ChangeView { id, title, author, .. } = view;
+fn log(view: &Change, state: &str) {
+    let Change { id, title, author, .. } = view;
     if view.waits_for_me {
         tracing::warn!(
             topic = "change",

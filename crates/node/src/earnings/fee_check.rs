@@ -79,6 +79,7 @@ impl FeeCheck {
                 .chain
                 .config
                 .status
+                .earnings
                 .fees()
                 .iter()
                 .any(|fee| fee.slot == slot.0 && fee.named_address.is_some()),
@@ -90,7 +91,7 @@ impl FeeCheck {
         let (spec, status) = (&self.chain.config.spec, &self.chain.config.status);
         let builders = self.chain.config.builders.list();
         let (leader, own_block_gwei) =
-            status.history.journal.proposal(slot, |bid| builders.worth_gwei(bid, spec, slot));
+            status.journal.proposal(slot, |bid| builders.worth_gwei(bid, spec, slot));
         Fee {
             slot: slot.0,
             time: spec.genesis.genesis_time.saturating_add_signed(spec.slot_start_ns(slot) / 1_000_000_000),
@@ -307,7 +308,7 @@ mod tests {
             &check.chain.config,
             Notice::BlockChosen { duty: Duty::new(slot, DutyKind::Proposer), leader: PeerIndex(1) },
         );
-        config.status.history.journal.noticed(&chosen, PeerIndex(0), slot, &config.spec);
+        config.status.journal.noticed(&chosen, PeerIndex(0), slot, &config.spec);
         assert!(check.check(slot, Root([7; 32])).await.is_none() && !check.is_checked(slot, root).await);
         check.chain.config.status.add_fee(check.unchecked(slot));
         assert!(!check.is_checked(slot, root).await, "an outage of the beacon node hides nothing for good");
@@ -334,7 +335,7 @@ mod tests {
         let report =
             earnings::Reader::open(check.file.path(), fee.time).and_then(|reader| reader.report(day, day));
         assert_eq!(
-            (report.expect("read").fees, config.status.fees()[..1].to_vec()),
+            (report.expect("read").fees, config.status.earnings.fees()[..1].to_vec()),
             (vec![fee.clone()], vec![fee])
         );
         assert!(check.file.has_fee(slot, root).expect("read"));

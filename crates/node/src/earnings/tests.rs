@@ -123,11 +123,7 @@ impl Scene {
             activation_epoch: Some(Epoch(0)),
             details: Details::default(),
         };
-        chain
-            .config
-            .status
-            .history
-            .set_validators((10..).zip(KEYS).map(validator).collect::<Vec<_>>().into());
+        chain.config.status.set_chain_validators((10..).zip(KEYS).map(validator).collect::<Vec<_>>().into());
         let now = chain.config.spec.epoch_of(chain.current_slot());
         beacon_node.lock().head = now.0 * 8 + 1;
         Scene { beacon_node, chain, place: tempfile::tempdir().expect("a directory"), now }
@@ -163,7 +159,7 @@ impl Scene {
     }
 
     fn summary(&self) -> Arc<Summary> {
-        self.chain.config.status.earnings().expect("a summary")
+        self.chain.config.status.earnings.summary().expect("a summary")
     }
 }
 
@@ -246,7 +242,7 @@ async fn a_damaged_file_is_set_aside_and_one_that_cannot_be_written_only_leaves_
         if is_writable { std::fs::write(&path, [9; 5_000]) } else { std::fs::create_dir(&path) }
             .expect("made");
         let running = tokio::spawn(scene.collector().run());
-        while scene.chain.config.status.earnings().is_none() && !running.is_finished() {
+        while scene.chain.config.status.earnings.summary().is_none() && !running.is_finished() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
         let note = scene.summary().note.clone().expect("a note");

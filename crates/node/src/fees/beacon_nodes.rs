@@ -6,10 +6,10 @@ use std::time::Duration;
 use beacon::Problem;
 use beacon::api::ProposerPreparation;
 use cluster::GroupKey;
+use diagnosis::risk::Lapse;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 use futures::future::join_all;
 use qbft::Time;
-use telemetry::status::Lapse;
 
 use crate::chain::ChainClient;
 
@@ -62,13 +62,13 @@ impl Turn {
         lacking.remove(&position);
         lacking.extend(failure.as_ref().map(|_| position));
         chain.config.metrics.unacknowledged_fees(lacking.len());
-        let lapses = &chain.config.status.lapses;
-        lapses.note(
+        let status = &chain.config.status;
+        status.note_lapse(
             Lapse::FeeRecipients(position),
             failure.as_ref().map(|(_, problem)| format!("it {problem}")),
         );
         if chain.is_gloas() {
-            lapses.note(Lapse::Registrations, None);
+            status.note_lapse(Lapse::Registrations, None);
         }
         if let (true, Some((endpoint, problem))) =
             (client.should_warn(position, "fees", failure.is_some()), &failure)
@@ -179,10 +179,10 @@ impl ChainClient {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
         }
         if registrations.is_empty() {
-            return self.config.status.lapses.note(Lapse::Registrations, None);
+            return self.config.status.note_lapse(Lapse::Registrations, None);
         }
         let answer = self.config.client.register_validators(&registrations).await;
-        self.config.status.lapses.note(Lapse::Registrations, answer.as_ref().err().map(ToString::to_string));
+        self.config.status.note_lapse(Lapse::Registrations, answer.as_ref().err().map(ToString::to_string));
         match answer {
             Ok(()) => self.config.metrics.registered(true),
             Err(error) => {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use cluster::builders::{BUILDERS_MAX, Builder};
+use diagnosis::gloas::{self, Gap};
+use diagnosis::observations::GloasTest;
 use earnings::{Fee, Reader};
 use futures::future::join_all;
 use setup::gloas::{BuilderKeys, ask_builder, public_network};
 use store::clock::unix_now;
-use telemetry::gloas::{self, Gap, Party};
-use telemetry::status::GloasTest;
 use url::{Host, Url};
 
 use crate::chain::ChainClient;
@@ -49,10 +49,7 @@ async fn test_answer(chain: &ChainClient, builder: Builder) -> Option<Gap> {
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
     let Some(address) = address else {
         let network = public_network(&chain.config.spec)?.name;
-        let text = format!(
-            "The builder {name} has no real address. List its address for {network} with `phalanx suggest builders`."
-        );
-        return Some(Gap::unmet(Party::Builder, text));
+        return Some(Gap::BuilderWithoutAddress(name, network.to_string()));
     };
     // A sidecar's loopback address is one of the beacon node's machine.
     let has_local_beacon_node =
@@ -63,9 +60,7 @@ async fn test_answer(chain: &ChainClient, builder: Builder) -> Option<Gap> {
     if ask_builder(&address).await.is_ok() {
         return None;
     }
-    let text =
-        format!("the builder {name} can bid: the request for its status fails. `phalanx check` shows why.");
-    Some(Gap::unknown(Party::Builder, &text))
+    Some(Gap::BuilderSilent(name))
 }
 
 fn is_made_up(address: &Url) -> bool {
@@ -94,7 +89,7 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: impl Future<Output 
             list = config.builders.list();
             since = since.max(unix_now());
         }
-        blocks.extend(config.status.fees().into_iter().map(|fee| (fee.slot, fee)));
+        blocks.extend(config.status.earnings.fees().into_iter().map(|fee| (fee.slot, fee)));
         // A block that no beacon node has shown names no address, and its winner is unknown.
         blocks.retain(|_, fee| fee.time >= since && fee.named_address.is_some());
         while blocks.len() > KEPT_BLOCKS {
@@ -107,7 +102,7 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: impl Future<Output 
             started,
             chosen: config.client.chosen_builders(),
         };
-        config.status.gloas.note(GloasTest::BuilderWins, wins.gap(&listed).as_slice());
+        config.status.note_gloas_gaps(GloasTest::BuilderWins, wins.gap(&listed).as_slice());
     }
 }
 
@@ -143,12 +138,7 @@ impl Wins<'_> {
         if names.is_empty() {
             return None;
         }
-        let text = format!(
-            "No bid of {} has won any of the cluster's last {patience} blocks. Ask the builder for its key, and whether it pays inside \
-             the payload, which needs trust. Check --builder-min-bid too. Correct or remove the entry with `phalanx suggest builders`.",
-            names.join(" or ")
-        );
-        Some(Gap::unmet(Party::Builder, text))
+        Some(Gap::BuildersNeverWin(names, patience))
     }
 
     fn may_have_won(&self, builder: &Builder, fee: &Fee, listed: &[Builder]) -> bool {
@@ -179,7 +169,7 @@ mod tests {
         let fee = Fee { builder: Some(winner.to_owned()), ..Fee::default() };
         let wins =
             Wins { blocks: vec![&fee; blocks], started: 0, chosen: ["https://chosen".to_owned()].into() };
-        let text = wins.gap(listed)?.text;
+        let text = wins.gap(listed)?.text();
         Some(text.trim_start_matches("No bid of ").split(" has won").take(1).collect())
     }
 

@@ -3,13 +3,13 @@
 use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;
 use cluster::GroupKey;
+use diagnosis::gloas::{Gap, first_epoch};
+use diagnosis::observations::GloasTest;
+use diagnosis::validator_status::Stage;
 use duty::EpochDuties;
 use eth::{
     BuilderRequestAuth, Epoch, Fork, ProposerPreferences, Slot, ValidatorIndex, ValidatorRegistration,
 };
-use telemetry::gloas::{Gap, Party, first_epoch};
-use telemetry::status::GloasTest;
-use telemetry::validator_status::Stage;
 
 use crate::chain::ChainClient;
 use crate::client_evidence::{Comparison, Setting, Source};
@@ -28,27 +28,27 @@ pub(super) async fn watch(chain: &ChainClient) {
     let mut active_slots = 0;
     loop {
         let now = chain.quiet_moment().await;
-        if status.validators().iter().any(|validator| validator.stage == Stage::Active) {
+        if status.read(|state| state.validators.iter().any(|validator| validator.stage == Stage::Active)) {
             active_slots += 1;
         }
         let builders = chain.config.builders.asked();
         let mut evidence = chain.state.client_evidence.lock();
-        let has_client = evidence.has_sent_settings || !status.signs_itself();
+        let has_client = evidence.has_sent_settings || status.read(|state| state.signers.is_none());
         evidence.close_proposals(now, &builders, |slot, key| {
             // A client does not repeat what it has sent before the node's restart.
             let earliest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(EPOCHS_AHEAD)));
-            has_client && !status.signs_for(key) && started.0 <= spec.slot_start_ns(earliest)
+            has_client
+                && !status.read(|state| state.signs_for(key))
+                && started.0 <= spec.slot_start_ns(earliest)
         });
         let mut gaps = evidence.gaps(now, spec.slots_per_epoch);
         let is_silent =
             has_client && !evidence.has_sent_settings && active_slots > SILENT_EPOCHS * spec.slots_per_epoch;
         drop(evidence);
         if is_silent && gaps.is_empty() && spec.fork_at(spec.epoch_of(now)) < Fork::Gloas {
-            let text = "the validator client has the cluster's fee recipient: it has sent none. Give it the addresses of \
-                        `phalanx fee-recipient list`.";
-            gaps.push(Gap::unknown(Party::ValidatorClient, text));
+            gaps.push(Gap::ClientSilent);
         }
-        status.gloas.note(GloasTest::ValidatorClient, &gaps);
+        status.note_gloas_gaps(GloasTest::ValidatorClient, &gaps);
     }
 }
 
@@ -121,7 +121,7 @@ impl ChainClient {
 
     /// `None` unless the client has to sign for this validator.
     fn compare_setting(&self, key: GroupKey, sent: Setting, slot: Slot) -> Option<Comparison> {
-        if self.config.status.signs_for(&key) {
+        if self.config.status.read(|state| state.signs_for(&key)) {
             return None;
         }
         let mut wanted = Setting { fee_recipient: self.fee_recipient(&key)?, gas_limit: None };

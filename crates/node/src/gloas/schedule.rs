@@ -1,7 +1,7 @@
 //! Decides when a test is repeated, and whether its result is shown.
 
+use diagnosis::gloas::{Gap, Grade};
 use eth::Slot;
-use telemetry::gloas::{Gap, Grade};
 
 /// The longest pause after a test with a gap, in slots. So a repair shows within a minute.
 const RETRY_SLOTS: u64 = 4;
@@ -43,13 +43,12 @@ impl<S: PartialEq> Schedule<S> {
         }
         self.failures += 1;
         self.due = Slot(now.0 + self.failures.min(RETRY_SLOTS));
-        !self.has_passed || self.failures >= TRIES || gaps.iter().any(|gap| gap.grade == Grade::Unmet)
+        !self.has_passed || self.failures >= TRIES || gaps.iter().any(|gap| gap.grade() == Grade::Unmet)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use telemetry::gloas::Party;
 
     use super::*;
 
@@ -65,13 +64,13 @@ mod tests {
             }
             tested.push(slot);
             let hangs = slot == 0 || (30..53).contains(&slot);
-            let gaps = if hangs { vec![Gap::unknown(Party::Builder, "")] } else { Vec::new() };
+            let gaps = if hangs { vec![Gap::ClientSilent] } else { Vec::new() };
             if !schedule.accept(Slot(slot), &gaps) {
                 hidden.push(slot);
             }
         }
         assert_eq!(tested, [0, 1, 21, 41, 42, 44, 47, 51, 55, 60]);
         assert_eq!(hidden, [41, 42], "only a party that has passed gets more tries");
-        assert!(schedule.accept(Slot(80), &[Gap::unmet(Party::Builder, "")]));
+        assert!(schedule.accept(Slot(80), &[Gap::NoExecutionClient]));
     }
 }

@@ -3,10 +3,10 @@
 use axum::Router;
 use axum::http::{StatusCode, Uri};
 use cluster::builders::{Builder, BuilderList};
+use diagnosis::gloas::Grade;
 use eth::{BuilderConfig, Fork, PublicKeyBytes, SignatureBytes, Slot};
 use parking_lot::Mutex;
 use serde_json::json;
-use telemetry::gloas::Grade;
 
 use super::*;
 use crate::chain::tests::{chain_of, genesis, local_spec};
@@ -53,14 +53,14 @@ impl Scene {
 
 fn grade(gaps: impl IntoIterator<Item = Gap>) -> Option<Grade> {
     let gap = gaps.into_iter().next()?;
-    assert!(!gap.text.contains("nonsense"), "a party's own words reach no alert: {gap:?}");
-    Some(gap.grade)
+    assert!(!gap.text().contains("nonsense"), "a party's own words reach no alert: {gap:?}");
+    Some(gap.grade())
 }
 
 #[tokio::test]
 async fn a_beacon_node_needs_the_fork_and_its_routes() {
     let outdated = Scene::scheduling(Fork::Fulu).await.beacon_node().await.expect("a gap");
-    assert!(outdated.text.contains("has not scheduled Gloas"), "{outdated:?}");
+    assert!(outdated.text().contains("has not scheduled Gloas"), "{outdated:?}");
     let scene = Scene::scheduling(Fork::Gloas).await;
     for (status, body, expected) in [
         (200, "", None),
@@ -83,7 +83,7 @@ async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     let block =
         config.client.produce_block_v4(config.spec.preset, Slot(1), SignatureBytes::ZERO, None, &builders);
     block.await.expect_err("the route is missing");
-    assert!(scene.beacon_node().await.expect("a gap").text.contains("/eth/v4/validator/blocks"));
+    assert!(scene.beacon_node().await.expect("a gap").text().contains("/eth/v4/validator/blocks"));
     scene.answer(400, "");
     assert_eq!(scene.beacon_node().await, None);
 }

@@ -196,7 +196,7 @@ impl Keystores {
         if missing == 0 {
             tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares");
         } else if ready == 0 {
-            tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED);
+            tracing::error!(topic = "sign", "{}", diagnosis::explanation::keystores_locked().text());
         } else {
             tracing::warn!(
                 topic = "sign",

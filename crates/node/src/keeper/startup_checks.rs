@@ -93,7 +93,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         }
     };
     if runs_check && precautions.is_restored {
-        tracing::info!(topic = "backup", "{}", telemetry::status::WAITS_AFTER_RESTORE);
+        tracing::info!(topic = "backup", "{}", diagnosis::explanation::WAITS_AFTER_RESTORE);
     } else if runs_check {
         tracing::warn!(topic = "ledger", epochs, "{DUTIES_WAIT_FOR_DOPPELGANGER_CHECK}");
     }

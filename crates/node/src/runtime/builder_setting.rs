@@ -40,6 +40,6 @@ impl Runtime {
         if has_list && self.parts.spec.fork_at(epoch) >= Fork::Gloas {
             blocking.clear();
         }
-        self.parts.status.builders.lock().blocking = blocking;
+        self.parts.status.update(|state| state.builders.blocking = blocking);
     }
 }

@@ -11,19 +11,15 @@ impl Runtime {
     pub(super) fn on_job_result(&mut self, input: Input) {
         let are_validators_known = matches!(input, Input::Resolved(_));
         self.delete_published_exits(&input);
-        if let Input::Permitted { duty, permit: Ok(permit) } = &input
-            && duty.kind == DutyKind::Attester
-            && !self.parts.engine.has_turned_away(*duty)
-        {
-            let validators = permit.granted().iter().map(|item| item.key);
-            self.parts.status.signing.permitted(self.parts.spec.epoch_of(duty.slot), validators);
-        }
         if let Input::Published { duty, .. } = &input
             && duty.kind == DutyKind::Attester
         {
             self.parts.chain.state.progress.attested.send_modify(|last| *last = duty.slot.max(*last));
         }
-        self.parts.status.history.happened(&input, self.parts.clock.now(), &self.parts.spec);
+        let Components { status, engine, spec, clock, .. } = &self.parts;
+        let now = clock.now();
+        status.journal.happened(&input, spec.slot_at_ns(now.0), spec);
+        status.update(|state| state.note_input(&input, engine, now, spec));
         if let (Some(own_signing), Input::Resolved(duties)) = (&self.parts.own_signing, &input) {
             own_signing.resolved(duties);
         }
@@ -109,7 +105,7 @@ impl Runtime {
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
                 self.parts.heard.take_report(peer, &info);
-                self.parts.status.peers.insert(peer, &info);
+                self.parts.status.update(|state| state.peers.insert(peer, &info));
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
                 notices::log_peer_info(&self.parts.host.operator(peer), &info, clock_offset_ns, doubt_ns);
                 let wall_ahead_ns = self.parts.clock.behind_ns();
@@ -139,7 +135,7 @@ impl Runtime {
 
     fn count_peers(&self) {
         let connected = self.parts.host.connected();
-        self.parts.status.set_connected(connected.len(), self.parts.clock.now());
-        self.parts.status.history.set_connected(connected);
+        self.parts.status.journal.set_connected(&connected);
+        self.parts.status.update(|state| state.set_connected(connected, self.parts.clock.now()));
     }
 }

@@ -27,10 +27,9 @@ impl Runtime {
 
     pub(super) fn request_permit(&self, duty: Duty, request: Request) {
         self.spawn(|parts| {
-            let (ledger, status) = (parts.ledger.clone(), Arc::clone(&parts.status));
+            let ledger = parts.ledger.clone();
             async move {
                 let permit = ledger.permit(request).await;
-                status.update(|state| state.is_ledger_closed = permit.is_err());
                 Input::Permitted { duty, permit }
             }
         });
@@ -39,10 +38,9 @@ impl Runtime {
     /// Raises the ledger to what peers have seen of this node.
     pub(super) fn fast_forward_ledger(&self, seen: Vec<(GroupKey, Watermark)>) {
         self.spawn(|parts| {
-            let (ledger, status) = (parts.ledger.clone(), Arc::clone(&parts.status));
+            let ledger = parts.ledger.clone();
             async move {
                 let behind = ledger.fast_forward(seen).await;
-                status.update(|state| state.is_ledger_closed = behind.is_err());
                 Input::FastForwarded(behind)
             }
         });

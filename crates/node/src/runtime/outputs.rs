@@ -92,7 +92,7 @@ impl Runtime {
             Output::FastForward(seen) => self.fast_forward_ledger(seen),
             Output::StoreWatermarks(memory) => drop(self.parts.peer_watermarks.send_replace(memory.into())),
             Output::StoreBrake(record) => {
-                self.parts.status.history.set_acknowledged(record.acknowledged.clone());
+                self.parts.status.update(|state| state.history.acknowledged.clone_from(&record.acknowledged));
                 self.parts.brake.send_replace(record);
             }
             Output::StoreSelections { from, set } => self.store_selections(from, &set),
@@ -140,17 +140,14 @@ impl Runtime {
 
     fn send_partials(&self, to: To, set: &PartialSet) {
         if set.duty.kind == DutyKind::Exit && to == To::All {
-            self.parts.status.exits.note_own(set.partials.keys().copied());
+            self.parts.status.update(|state| state.exits.note_own(set.partials.keys().copied()));
             let (exits, data, set) = (self.parts.exits.clone(), self.parts.data.clone(), set.clone());
             self.tasks.spawn_blocking(move || {
                 exits.store(&set);
                 crate::exit_record::note_sent(&data, &set);
             });
         }
-        if set.duty.kind == DutyKind::Attester {
-            let epoch = self.parts.spec.epoch_of(set.duty.slot);
-            self.parts.status.signing.signed(epoch, set.partials.keys().copied());
-        }
+        self.parts.status.update(|state| state.note_own_partials(set, &self.parts.spec));
         if to == To::All {
             self.store_selections(self.parts.me, set);
         }
@@ -162,7 +159,9 @@ impl Runtime {
     fn report(&mut self, notice: &Notice) {
         let now = self.parts.clock.now();
         self.parts.metrics.count(notice, now, &self.parts.spec);
-        self.parts.status.history.noticed(notice, self.parts.me, now, &self.parts.spec);
+        let spec = &self.parts.spec;
+        self.parts.status.journal.noticed(notice, self.parts.me, spec.slot_at_ns(now.0), spec);
+        self.parts.status.update(|state| state.note_notice(notice, self.parts.me, now, spec));
         if let Notice::Fault { peer, .. } = notice
             && !self.may_log_fault(*peer)
         {
@@ -170,17 +169,12 @@ impl Runtime {
         }
         match notice {
             Notice::PrioritiesAgreed { common, .. } => self.log_priorities(common),
-            Notice::ExitSigned(key, share, duty) => {
-                self.parts.status.exits.signed(*key, share.number(), self.parts.spec.epoch_of(duty.slot))
-            }
             Notice::PartialsStored { duty, share, .. } if duty.kind == DutyKind::Attester => {
                 let epoch = Some(self.parts.spec.epoch_of(duty.slot));
                 self.parts.heard.update(qbft::PeerIndex(share.number() - 1), |signer| {
                     signer.attested_in = signer.attested_in.max(epoch)
                 });
             }
-            Notice::Brake(slashed) => self.parts.status.set_brake(slashed.clone()),
-            Notice::Protocol(protocol) => self.parts.status.set_protocol(protocol),
             Notice::BeaconNodes(overview) => self.parts.chain.reviewed(overview),
             Notice::BeaconNode { source, condition } => {
                 self.parts.chain.condition_changed(*source, *condition)
@@ -189,7 +183,7 @@ impl Runtime {
         }
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);
-        notices::log(notice, &self.parts.status, |peer| host.operator(peer), is_connected);
+        notices::log(notice, &self.parts.status.observations, |peer| host.operator(peer), is_connected);
     }
 
     /// Whether the log may name another fault of this peer now. The metrics count all of them; a peer must not fill the disk.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use diagnosis::Readiness;
+use diagnosis::explanation::rollback_check;
+use diagnosis::gloas::GapKinds;
 use duty::Input;
 use store::clock::WARN_DRIFT_NS;
-use telemetry::gloas::GapKinds;
-use telemetry::status::{Readiness, start_check_text};
 use tokio::time::Instant;
 
 use super::{Components, Runtime};
@@ -54,8 +55,10 @@ impl Runtime {
     /// Lets peers know whether this node can do its duties, on which their advice on deposits depends, and whether it is ready for Gloas.
     pub(super) fn report_ability(&self) {
         let (now, validators) = (self.parts.clock.now(), self.parts.keys.validator_count());
-        self.parts.host.set_able(self.parts.status.is_able(now, &self.parts.spec, validators));
-        self.parts.host.set_gloas_gaps(GapKinds::of(&self.parts.status.gloas_gaps()).0);
+        self.parts
+            .host
+            .set_able(self.parts.status.read(|state| state.is_able(now, &self.parts.spec, validators)));
+        self.parts.host.set_gloas_gaps(GapKinds::of(&self.parts.status.read(|state| state.gloas_gaps())).0);
         let is_unable = self.cannot_use_shares();
         self.parts.heard.update(self.parts.me, |own| own.is_unable = is_unable);
     }
@@ -80,7 +83,7 @@ impl Runtime {
             self.parts.metrics.votes_from(check.map_or(0, |check| check.votes_from.0));
             // With running peers the check takes less than a second.
             if let Some(check) = check.filter(|_| is_late) {
-                tracing::warn!(topic = "witness", "{}", start_check_text(&check));
+                tracing::warn!(topic = "witness", "{}", rollback_check(&check).text());
             }
         }
         let withheld = self.parts.engine.withholds();

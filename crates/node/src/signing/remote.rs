@@ -4,17 +4,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use custody::Signer as _;
+use diagnosis::risk::Risk;
 use signer::RemoteSigner;
-use telemetry::status::Status;
+
+use crate::status::Status;
 
 /// The pause between two requests for the signer's keys. It may restart with others.
 const PAUSE: Duration = Duration::from_secs(12);
 
 /// Watches a signer. `changed` is called when its keys are others than before. Never returns.
-pub(super) async fn watch(signer: Arc<RemoteSigner>, status: Arc<Status>, changed: impl Fn()) {
+pub(super) async fn watch(
+    signer: Arc<RemoteSigner>,
+    position: usize,
+    status: Arc<Status>,
+    changed: impl Fn(),
+) {
     let mut known = None;
     loop {
         let listed = signer.refresh().await;
+        status.note_risk(Risk::RemoteSigner(position), listed.is_err());
         let validators = signer.validators();
         if let Err(why) = &listed {
             tracing::error!(topic = "sign", reason = why.code(), %why, "a remote signer cannot be used");

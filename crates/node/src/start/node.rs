@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::server::Server;
+use diagnosis::risk::{Risk, StoredFile};
 use duty::{Engine, PeerMemory};
 use eth::KnownChain;
 use prometheus_client::registry::Registry;
@@ -14,7 +15,6 @@ use store::fees::{PreferenceStore, Registrations};
 use store::peer_watermarks::WatermarkFile;
 use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
-use telemetry::status::Status;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -32,6 +32,7 @@ use crate::keeper::openness::UnconfinedReason;
 use crate::keeper::request::{Answer, Request};
 use crate::restart::{RestartReason, RestartRequest};
 use crate::runtime::{Components, Runtime};
+use crate::status::Status;
 use crate::{Config, Error, changes, memory};
 
 /// How long open connections may delay the end of the node.
@@ -75,8 +76,18 @@ impl Node {
         (keeper, open): (&Link, Option<UnconfinedReason>),
         (restart, shutdown): (&RestartRequest, &CancellationToken),
     ) -> Result<Node, Error> {
-        let Setup { membership, graffiti, peers, external, tls, validator_api, monitoring, alerts, .. } =
-            setup;
+        let Setup {
+            membership,
+            graffiti,
+            peers,
+            external,
+            tls,
+            validator_api,
+            monitoring,
+            alerts,
+            failed_imports,
+            ..
+        } = setup;
         let Chain { known, beacon_nodes, registrations, unused_since, has_new_shares } = chain;
         let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
         let (brake, brake_records) = watch::channel(store::brake::read(&config.data)?);
@@ -101,7 +112,7 @@ impl Node {
         );
         config.log_counters.register(&mut registry);
         let status = Arc::new(Status::new(qbft::quorum(host.nodes()) - 1, clock.now()));
-        status.set_beacon_endpoints(client.endpoints());
+        status.update(|state| state.beacon_endpoints = client.endpoints());
         let parts = Parts {
             config,
             membership,
@@ -138,8 +149,10 @@ impl Node {
         status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default().into());
-        let writers =
-            Tasks(vec![("the task that stores the peers' watermarks", watermark_file.store_latest(latest))]);
+        let writers = Tasks(vec![(
+            "the task that stores the peers' watermarks",
+            watermark_file.store_latest(latest, parts.risk_reporter(Risk::Unstored(StoredFile::Watermarks))),
+        )]);
         let (selections, stored_selections) = SelectionStore::open(&config.data, host.codec(), parts.epoch());
         let heard = Heard::default();
         let runtime = Runtime::new(Components {
@@ -179,6 +192,7 @@ impl Node {
         );
 
         let mut tasks = Tasks::default();
+        parts.observe(&mut tasks, failed_imports);
         parts.follow_chain(&mut tasks, &chain, (beacon_nodes, known), open.as_ref(), runtime.input_sender());
         let lifecycle = Lifecycle {
             peers,

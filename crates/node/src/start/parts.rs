@@ -7,6 +7,7 @@ use beacon::client::Client;
 use beacon::server::{Server, Tls};
 use cluster::GroupKey;
 use custody::CustodyHandle;
+use diagnosis::risk::Risk;
 use duty::{BrakeRecord, Input};
 use eth::{Epoch, Graffiti, KnownChain, Slot, Spec};
 use futures::FutureExt;
@@ -20,8 +21,7 @@ use store::fees::{PreferenceStore, Registrations};
 use telemetry::alerts::Alerts;
 use telemetry::dashboard;
 use telemetry::metrics::Metrics;
-use telemetry::monitor::{Endpoint, Monitor};
-use telemetry::status::Status;
+use telemetry::monitor::{Endpoint, Monitor, NodeData};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -37,9 +37,11 @@ use crate::fees::PeerQueues;
 use crate::heard::Heard;
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
+use crate::keymanager::FailedImports;
 use crate::restart::RestartRequest;
 use crate::signing::{OwnShares, OwnSigning};
-use crate::{Config, Error, changes, gloas, upstream};
+use crate::status::Status;
+use crate::{Config, Error, changes, gloas, status, upstream};
 
 /// What all subjects share.
 pub(super) struct Parts<'a> {
@@ -147,10 +149,14 @@ impl Parts<'_> {
     /// Shows the running node in the place of the page of its start. All parts have registered their metrics by now.
     pub(super) fn monitor(&self, registry: Registry, endpoint: &Endpoint, alerts: &Alerts) {
         let identity = settings::identity(self.config, &self.membership);
-        let (metrics, status, spec) =
-            (self.metrics.clone(), Arc::clone(&self.status), Arc::clone(&self.spec));
+        let metrics = self.metrics.clone();
+        let spec = Arc::clone(&self.spec);
+        let data = NodeData {
+            observations: Arc::clone(&self.status.observations),
+            earnings: Arc::clone(&self.status.earnings),
+        };
         let monitor =
-            Monitor::new(registry, metrics, status, self.clock.clone(), spec, identity, self.membership.me);
+            Monitor::new(registry, metrics, data, self.clock.clone(), spec, identity, self.membership.me);
         alerts.watch(monitor.clone());
         endpoint.check_health(
             monitor.clone(),
@@ -159,6 +165,29 @@ impl Parts<'_> {
             self.config.takes_builders(),
         );
         endpoint.show(monitor, dashboard::routes());
+    }
+
+    /// Starts the tasks that observe what sends no event.
+    pub(super) fn observe(&self, tasks: &mut Tasks, failed_imports: FailedImports) {
+        let status = || Arc::clone(&self.status);
+        tasks.spawn(
+            "the task that watches the peers' pings",
+            status::watch::peers(status(), self.host.clone(), self.membership.me, self.clock.clone()),
+        );
+        tasks.spawn(
+            "the task that measures the disk",
+            status::watch::disk(status(), self.config.data.ledger().to_owned()),
+        );
+        tasks.spawn(
+            "the task that watches the keymanager",
+            status::watch::keymanager(status(), failed_imports),
+        );
+    }
+
+    /// Returns a function that begins or ends this risk, for a part that does not know the status.
+    pub(super) fn risk_reporter(&self, risk: Risk) -> impl Fn(bool) + Send + use<> {
+        let status = Arc::clone(&self.status);
+        move |is_present| status.note_risk(risk, is_present)
     }
 
     /// Starts the tasks that follow the beacon nodes and the execution node.

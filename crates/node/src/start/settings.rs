@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use beacon::client::ClientConfig;
 use beacon::server::{ServerConfig, Shares, Tls};
+use diagnosis::{Identity, Readiness};
 use duty::Time;
 use eth::{KnownChain, Spec, Version};
 use net::peers;
@@ -12,8 +13,7 @@ use prometheus_client::registry::Registry;
 use signer::{RemoteSigner, RemoteSignerConfig};
 use store::clock::unix_now;
 use store::cluster_files::Membership;
-use telemetry::metrics::{Identity, Metrics};
-use telemetry::status::Readiness;
+use telemetry::metrics::Metrics;
 
 use crate::chain::Builders;
 use crate::keeper::startup_checks::StartupChecks;

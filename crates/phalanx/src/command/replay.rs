@@ -5,12 +5,12 @@ mod causes;
 use std::process::ExitCode;
 
 use anyhow::bail;
+use diagnosis::{beacon_nodes, protocol};
 use duty::beacon_nodes::Ranking;
 use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
 use eth::Slot;
 use qbft::{PeerIndex, Round};
 use recording::replay::{ReplayError, Step, files, replay, shown_message};
-use telemetry::{beacon_nodes, protocol};
 
 use self::causes::Causes;
 use crate::arguments::Replay;

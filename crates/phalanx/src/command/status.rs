@@ -5,8 +5,11 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::OperatorName;
 use cluster::words::count;
+use diagnosis::status::{
+    BeaconNodes, Change, DutyStatus, Finding, NodeState, NodeStatus, NodeVerdict, OperatorClients, Outcome,
+    Peer,
+};
 use serde::Deserialize;
-use telemetry::node_status::{BeaconNodes, Change, Duty, NodeStatus, NodeVerdict, OperatorClients, Peer};
 use telemetry::starting;
 
 use crate::arguments::{NodeFiles, StatusOf};
@@ -36,24 +39,24 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     // An intruder in the node may have written its answer.
     confinement::confine_if_supported(|_| None).context("cannot confine this command")?;
     let runtime = runtime()?;
-    let json: serde_json::Value = match runtime.block_on(telemetry::fetch_status(address)) {
+    let json: serde_json::Value = match runtime.block_on(setup::monitoring::fetch_status(address)) {
         Ok(json) => json,
-        Err(error) => match runtime.block_on(starting::fetch_title(address)) {
+        Err(error) => match runtime.block_on(setup::monitoring::fetch_title(address)) {
             Some(title) => return waiting(&title, arguments.json),
             None => return Err(known_cause.map_or_else(|| error.into(), anyhow::Error::msg)),
         },
     };
     let status = NodeStatus::deserialize(&json)
-        .map_err(|error| telemetry::Error::NoStatus { address, why: error.to_string() })?;
+        .map_err(|error| setup::monitoring::Error::NoStatus { address, why: error.to_string() })?;
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&json)?)?,
         false => terminal::say(&page(&status))?,
     }
-    // A node of an older release tells only whether it is ready.
-    let is_working = status.verdict.is_working.unwrap_or(status.ready.is_ready);
-    let will_stop =
-        status.verdict.troubles.iter().any(|trouble| trouble.key == "shares_end" && trouble.level == "wrong");
-    Ok(if is_working && !will_stop { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if status.is_working() && !status.verdict.has_stop_ahead() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 /// Explains why the node has no status, if its files show that it has left its cluster or has not begun yet.
@@ -86,12 +89,10 @@ fn page(status: &NodeStatus) -> String {
     let Head { title, mut facts, mut advice } = Head::of(status);
     let name = status.node.operator.as_ref().unwrap_or(&status.node.name);
     facts.push(format!("This is {name}, in epoch {} and slot {}", status.epoch, status.slot));
-    advice.extend(status.changes.iter().filter_map(answer));
-    advice.extend(status.backup_due.clone());
     if advice.is_empty() {
         advice.push("Nothing.".to_owned());
     }
-    let beacon_nodes = &status.beacon_nodes;
+    let beacon_nodes = &status.beacon_nodes.clone().unwrap_or_default();
     let sections: [(&str, Vec<String>); 12] = [
         (&title, facts),
         ("What to do", advice),
@@ -104,7 +105,7 @@ fn page(status: &NodeStatus) -> String {
         ("Backup", status.recovery.iter().chain(&status.former_shares).cloned().collect()),
         ("Beacon nodes", beacon_nodes.own.iter().map(|own| format!("{}: {}", own.name, own.line)).collect()),
         ("Clients", clients(beacon_nodes)),
-        ("Protocol", status.protocol.lines.clone()),
+        ("Protocol", status.protocol.clone().unwrap_or_default().lines),
     ];
     let section = |(heading, lines): &(&str, Vec<String>)| {
         let all = std::iter::once(*heading).chain(lines.iter().map(String::as_str));
@@ -120,15 +121,32 @@ struct Head {
 }
 
 impl Head {
-    /// A node of an older release has no facts, or no verdict at all. Its head is made from what it has.
-    fn of(NodeStatus { verdict, ready, .. }: &NodeStatus) -> Head {
-        let Some(title) = verdict.title.clone() else {
+    fn of(status: &NodeStatus) -> Head {
+        let verdict = &status.verdict;
+        if verdict.tasks.is_none() {
+            let mut head = Head::of_earlier_release(status);
+            head.advice.extend(status.changes.iter().filter_map(answer));
+            head.advice.extend(status.backup_due.clone());
+            return head;
+        }
+        let mut advice = Vec::new();
+        for Finding { cause, consequence, step, .. } in verdict.to_do() {
+            advice.push(format!("{cause} {consequence}"));
+            advice.push(format!("  help: {step}"));
+        }
+        Head { title: verdict.title.clone(), facts: verdict.facts.clone(), advice }
+    }
+
+    /// A node of an earlier release has no findings, no facts, or no verdict at all. Its head is made from what it has.
+    fn of_earlier_release(NodeStatus { verdict, ready, .. }: &NodeStatus) -> Head {
+        let title = verdict.title.clone();
+        if title.is_empty() {
             let (title, advice) =
                 if ready.is_ready { ("Ready", None) } else { ("Not ready", Some(ready.text.clone())) };
             return Head { title: title.to_owned(), facts: Vec::new(), advice: Vec::from_iter(advice) };
-        };
-        if let Some(facts) = verdict.facts.clone() {
-            return Head { title, facts, advice: verdict.advice.clone() };
+        }
+        if !verdict.facts.is_empty() {
+            return Head { title, facts: verdict.facts.clone(), advice: verdict.advice.clone() };
         }
         let mut facts = vec![verdict.margin.text.clone()];
         facts.extend(verdict.troubles.iter().map(|trouble| trouble.title.clone()));
@@ -159,10 +177,12 @@ fn change(change: &Change) -> Vec<String> {
     lines
 }
 
-fn tallies(duties: &[Duty]) -> Vec<String> {
+fn tallies(duties: &[DutyStatus]) -> Vec<String> {
     let tally = |(kind, noun): &(&str, &str)| {
-        let ended = || duties.iter().filter(|duty| duty.kind == *kind && duty.outcome != "open");
-        let sum = |number: fn(&Duty) -> Option<u64>| ended().filter_map(number).fold(0, u64::saturating_add);
+        let ended = || duties.iter().filter(|duty| duty.kind == *kind && duty.outcome != Outcome::Open);
+        let sum = |number: fn(&DutyStatus) -> Option<usize>| {
+            ended().filter_map(number).fold(0, usize::saturating_add)
+        };
         // A node of an older release may count a signature twice.
         let expected = sum(|duty| Some(duty.expected));
         let done = sum(|duty| Some(duty.done)).min(expected);
@@ -193,16 +213,18 @@ fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String>
 }
 
 fn conduct(peer: &Peer, node: &NodeVerdict) -> String {
-    let trouble = match node.text.as_ref().filter(|_| node.state != "able").or(peer.trouble.as_ref()) {
-        _ if node.state == "starting" => ", starting".to_owned(),
+    let has_failed = node.state != NodeState::Able && !node.text.is_empty();
+    let trouble = if has_failed { Some(&node.text) } else { peer.trouble.as_ref() };
+    let trouble = match trouble {
+        _ if node.state == NodeState::Starting => ", starting".to_owned(),
         Some(trouble) => format!(", {}", trouble.to_uppercase()),
         None => String::new(),
     };
-    let state = match &*node.state {
+    let state = match node.state {
         _ if peer.is_me => format!("this node{trouble}"),
         _ if peer.is_connected => format!("connected{trouble}"),
-        "starting" => "not connected yet".to_owned(),
-        "other_lock" => format!("NOT CONNECTED{trouble}"),
+        NodeState::Starting => "not connected yet".to_owned(),
+        NodeState::OtherLock => format!("NOT CONNECTED{trouble}"),
         _ => "NOT CONNECTED".to_owned(),
     };
     let late = remark(peer.late, "late");
@@ -227,20 +249,20 @@ fn clients(nodes: &BeaconNodes) -> Vec<String> {
 }
 
 /// Two lines for each cause, the latest first: what it has cost, and what it is.
-fn missed(duties: &[Duty]) -> Vec<String> {
-    let mut groups: Vec<(String, Vec<&Duty>)> = Vec::new();
+fn missed(duties: &[DutyStatus]) -> Vec<String> {
+    let mut groups: Vec<(String, Vec<&DutyStatus>)> = Vec::new();
     for (cause, duty) in duties.iter().filter_map(|duty| Some((cause(duty)?, duty))) {
         match groups.iter_mut().find(|(known, _)| *known == cause) {
             Some((_, group)) => group.push(duty),
             None => groups.push((cause, vec![duty])),
         }
     }
-    let entry = |(cause, group): (String, Vec<&Duty>)| {
-        let lost = |duty: &&Duty| {
+    let entry = |(cause, group): (String, Vec<&DutyStatus>)| {
+        let lost = |duty: &&DutyStatus| {
             duty.expected.saturating_sub(duty.done.saturating_sub(duty.left_out.unwrap_or(0))).max(1)
         };
         let of_kind = |(kind, noun): &(&str, &str)| {
-            let sum = group.iter().filter(|duty| duty.kind == *kind).map(lost).fold(0, u64::saturating_add);
+            let sum = group.iter().filter(|duty| duty.kind == *kind).map(lost).fold(0, usize::saturating_add);
             (sum > 0).then(|| count(sum, noun))
         };
         let (first, last) = (group[group.len() - 1].slot, group[0].slot);
@@ -254,7 +276,7 @@ fn missed(duties: &[Duty]) -> Vec<String> {
 }
 
 /// `None` unless the duty was missed.
-fn cause(duty: &Duty) -> Option<String> {
+fn cause(duty: &DutyStatus) -> Option<String> {
     let mut parts: Vec<String> =
         duty.reasons.iter().map(|(code, remedy)| format!("{remedy} ({code})")).collect();
     let leader = duty.failed_operator.as_ref().or(duty.failed_leader.as_ref());
@@ -263,12 +285,12 @@ fn cause(duty: &Duty) -> Option<String> {
     match &duty.cause {
         Some(cause) => Some(cause.clone()),
         None if !parts.is_empty() => Some(parts.join(" ")),
-        None => matches!(&*duty.outcome, "missed" | "part")
+        None => matches!(duty.outcome, Outcome::Missed | Outcome::Part)
             .then(|| "The reason follows when the duty expires.".to_owned()),
     }
 }
 
-fn remark(count: u64, what: &str) -> String {
+fn remark(count: usize, what: &str) -> String {
     if count > 0 { format!(", {count} {what}") } else { String::new() }
 }
 

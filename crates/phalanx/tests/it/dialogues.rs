@@ -7,7 +7,7 @@
 use std::fs;
 use std::net::TcpListener;
 
-use telemetry::status::Readiness;
+use diagnosis::Readiness;
 
 use crate::beacon_node::{self, HOODI};
 use crate::documents::{book, document};
@@ -111,8 +111,13 @@ fn complaints() -> Vec<String> {
         SharesPending,
         Brake,
     ];
-    let constants = [telemetry::status::WAITS_AFTER_RESTORE, telemetry::status::KEYSTORES_LOCKED];
-    let texts = unready.map(Readiness::text).into_iter().chain(constants).map(str::to_owned);
+    let locked = diagnosis::explanation::keystores_locked().text();
+    let texts = unready
+        .map(Readiness::text)
+        .into_iter()
+        .chain([diagnosis::explanation::WAITS_AFTER_RESTORE])
+        .map(str::to_owned)
+        .chain([locked]);
     said.into_iter().map(|said| said.stderr).chain(texts).collect()
 }
 

@@ -22,7 +22,7 @@ fn start(command: &mut Command) -> (Running, u32) {
     let mut keeper = Running::start(command);
     keeper.wait_for("the network code is confined");
     keeper.wait_for("the node is running");
-    let node = telemetry::usage::with_children(keeper.id())[1];
+    let node = store::usage::with_children(keeper.id())[1];
     (keeper, node)
 }
 
@@ -107,7 +107,7 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     let mut open = Running::start(command().arg("--confine=false"));
     open.wait_for("in one process with the key shares, because of --confine=false");
     open.wait_for("the node is running");
-    assert_eq!((gauge(), telemetry::usage::with_children(open.id()).len()), (Some('0'), 1));
+    assert_eq!((gauge(), store::usage::with_children(open.id()).len()), (Some('0'), 1));
     assert!(check(place.path(), &[]).ends_with("because of --confine=false"));
     open.end("TERM");
 

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use beacon::Client;
 use cluster::builders::{BUILDERS_MAX, Builder};
 use cluster::words::eth;
+use diagnosis::gloas;
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
 use store::clock::Clock;
-use telemetry::gloas;
 use url::Url;
 
 use super::running::RunningNode;
@@ -43,7 +43,7 @@ pub(super) async fn check(
     let is_unlisted = config.builder_api && !list.is_agreed() && config.own_builders.is_empty();
     // A running node names this in its verdict, together with what it knows of its peers.
     if is_unlisted && node.is_none() && spec.and_then(gloas::begins).is_some() {
-        findings.push(Finding::new("Gloas", Verdict::Poor, gloas::BUILDERS_UNLISTED));
+        findings.push(Finding::new("Gloas", Verdict::Poor, gloas::builders_unlisted().sentences()));
     }
     let asked = list.with_own(&config.own_builders);
     for own in &config.own_builders {

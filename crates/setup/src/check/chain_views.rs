@@ -2,10 +2,10 @@
 //! its execution client may fall behind and still call itself synced.
 
 use beacon::client::Client;
+use diagnosis::beacon_nodes::{self as words, SPLIT_ADVICE};
 use eth::{Checkpoint, CommitteeIndex, Fork, Slot, Spec};
 use futures::future::{join, join_all};
 use store::clock::Clock;
-use telemetry::beacon_nodes::{self as words, SPLIT_ADVICE};
 
 use super::{Finding, Verdict};
 

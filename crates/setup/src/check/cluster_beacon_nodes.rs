@@ -1,6 +1,6 @@
 //! What the running node knows of the cluster's beacon nodes, in the sentences of its dashboard.
 
-use telemetry::node_status::BeaconNodes;
+use diagnosis::status::{BeaconNodes, Harm};
 
 use super::{Finding, Verdict};
 
@@ -18,7 +18,8 @@ pub(super) fn findings(nodes: &BeaconNodes) -> Vec<Finding> {
         .filter(|operator| !operator.clients.is_empty() && !exposure.unknown.contains(&operator.name));
     let clients = reported
         .map(|operator| Finding::good(format!("clients of {}", operator.name), operator.clients.join("; ")));
-    let is_safe = exposure.harm == "nothing" && exposure.unknown.is_empty() && !exposure.lacks_second_client;
+    let is_safe =
+        exposure.harm == Harm::Nothing && exposure.unknown.is_empty() && !exposure.lacks_second_client;
     let exposure = exposure.lines.iter().map(|line| Finding::new("exposure", grade(is_safe), line));
     let split = nodes.split.iter().map(|line| Finding::new("split", Verdict::Wrong, line));
     own.chain(clients).chain(exposure).chain(split).collect()

@@ -5,7 +5,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use telemetry::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE, free_space};
+use diagnosis::risk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
+use store::disk::free_space;
 
 use super::{Finding, Verdict};
 

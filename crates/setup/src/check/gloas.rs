@@ -1,7 +1,7 @@
 //! The readiness for Gloas of the parties that have no finding of their own: the execution client and the validator client.
 
+use diagnosis::gloas::first_epoch;
 use eth::Spec;
-use telemetry::gloas::first_epoch;
 
 use super::running::RunningNode;
 use super::{Config, Finding, Verdict};
@@ -16,9 +16,9 @@ pub(super) async fn check(config: &Config, spec: Option<&Spec>, node: Option<&Ru
     let list = store::builders::read(&config.files.data);
     if let Some(gap) = test_execution_client(config.execution_node.as_ref(), &list, spec).await {
         let mut troubles = node.iter().flat_map(|node| &node.status.verdict.troubles);
-        let is_in_verdict = troubles.any(|trouble| trouble.remedy.contains(&gap.text));
+        let is_in_verdict = troubles.any(|trouble| trouble.remedy.contains(&gap.text()));
         if !is_in_verdict {
-            findings.push(Finding::new("Gloas", Verdict::Poor, gap.text));
+            findings.push(Finding::new("Gloas", Verdict::Poor, gap.text()));
         }
     }
     let needs_client = config.validator_keys_dir.is_none() && config.remote_signers.is_empty();

@@ -1,9 +1,9 @@
 //! The slashing ledger, as a starting node would find it.
 
 use cluster::Lock;
+use diagnosis::Readiness;
 use eth::Spec;
 use store::ledger_setup;
-use telemetry::status::Readiness;
 
 use super::running::RunningNode;
 use super::{Config, Finding, Verdict};

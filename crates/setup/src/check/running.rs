@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use cluster::OperatorName;
+use diagnosis::{NodeStatus, Readiness};
 use net::peers;
 use store::cluster_files::Membership;
-use telemetry::NodeStatus;
-use telemetry::node_facts::NodeFacts;
-use telemetry::status::Readiness;
 
 use super::Config;
+use crate::monitoring::metrics::NodeFacts;
 
 /// The node that is examined.
 pub(super) struct RunningNode {
@@ -24,7 +23,7 @@ impl RunningNode {
         let names = peers::names(&membership.lock.operators().ok()?, &config.peer_names);
         let name = names.get(usize::from(membership.me.0))?;
         let facts = NodeFacts::fetch(config.monitoring_address, name).await?;
-        let status = telemetry::fetch_status(config.monitoring_address).await.unwrap_or_default();
+        let status = crate::monitoring::fetch_status(config.monitoring_address).await.unwrap_or_default();
         Some(RunningNode { facts, status })
     }
 

@@ -7,12 +7,12 @@ use std::time::Instant;
 
 use cluster::GroupKey;
 use custody::{KeystoreDirectory, NodeKeyring, Passphrase};
+use diagnosis::gloas::Gap;
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
 use signer::{RemoteSigner, RemoteSignerConfig};
 use store::cluster_files::Membership;
-use telemetry::gloas::Gap;
 
 use super::{Config, Finding, Verdict};
 use crate::gloas::test_signer;

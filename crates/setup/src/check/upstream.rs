@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
+use diagnosis::gloas::first_epoch;
 use eth::{Spec, Version};
 use futures::future::join_all;
 use prometheus_client::registry::Registry;
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
-use telemetry::gloas::first_epoch;
 
 use super::{Config, Finding, Verdict, chain_views};
 use crate::gloas::test_beacon_node;
@@ -57,7 +57,8 @@ pub(super) async fn check(
     if let Some(spec) = &spec {
         findings.extend(chain_views::check(&clients, spec).await);
         let gaps = join_all(clients.iter().map(|client| test_beacon_node(client, 0, spec))).await;
-        findings.extend(gaps.into_iter().flatten().map(|gap| Finding::new("Gloas", Verdict::Poor, gap.text)));
+        findings
+            .extend(gaps.into_iter().flatten().map(|gap| Finding::new("Gloas", Verdict::Poor, gap.text())));
     }
     (spec, clients, findings)
 }

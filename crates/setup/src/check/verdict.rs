@@ -1,28 +1,22 @@
 //! The running node's verdict on itself and its cluster, as its dashboard shows it.
 
-use telemetry::node_status;
+use diagnosis::status::{self, ClusterState, Level};
 
 use super::{Finding, Verdict};
 
 /// Nothing for a node of a release that tells no margin. Only what keeps the node from its duties is wrong here.
-pub(super) fn findings(verdict: &node_status::Verdict) -> Vec<Finding> {
+pub(super) fn findings(verdict: &status::Verdict) -> Vec<Finding> {
     let Some(is_working) = verdict.is_working else { return Vec::new() };
-    let grade = |level: &str, is_starting: bool| match level {
-        "good" => Verdict::Good,
+    let grade = |level: Level, is_starting: bool| match level {
+        Level::Good => Verdict::Good,
         _ if is_starting && !is_working => Verdict::Starting,
-        "wrong" if !is_working => Verdict::Wrong,
+        Level::Wrong if !is_working => Verdict::Wrong,
         _ => Verdict::Poor,
     };
-    let (margin, title) = (&verdict.margin, verdict.title.as_deref().unwrap_or_default());
-    let troubles = verdict.troubles.iter().map(|trouble| {
-        let remedy = match trouble.key == "duties" {
-            true => "`phalanx status` lists them with their reasons.",
-            false => &trouble.remedy,
-        };
-        Finding::new("trouble", grade(&trouble.level, false), format!("{}. {remedy}", trouble.title))
-    });
+    let margin = &verdict.margin;
+    let title = verdict.title.as_str();
     let mut findings =
-        vec![Finding::new("verdict", grade(&verdict.level, verdict.state == "starting"), title)];
+        vec![Finding::new("verdict", grade(verdict.level, verdict.state == ClusterState::Starting), title)];
     if margin.text != title {
         let is_full = margin.nodes == margin.able.saturating_add(margin.starting);
         findings.push(Finding::new(
@@ -31,8 +25,25 @@ pub(super) fn findings(verdict: &node_status::Verdict) -> Vec<Finding> {
             &margin.text,
         ));
     }
-    findings.extend(troubles);
+    findings.extend(
+        verdict
+            .troubles
+            .iter()
+            .map(|trouble| Finding::new("trouble", grade(trouble.level, false), in_one_line(trouble))),
+    );
+    findings.extend(
+        verdict.tasks.iter().flatten().map(|task| Finding::new("to do", Verdict::Poor, task.remedy.clone())),
+    );
     findings
+}
+
+fn in_one_line(status::Finding { title, consequence, remedy, .. }: &status::Finding) -> String {
+    // A node of an earlier release tells no consequence, and the title of a loss is its consequence already.
+    if consequence.is_empty() || consequence.starts_with(title) {
+        format!("{title}. {remedy}")
+    } else {
+        format!("{title}. {consequence} {remedy}")
+    }
 }
 
 #[cfg(test)]

@@ -179,7 +179,7 @@ impl Other {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<AgreedDefinition, Error> {
-        let _vital = telemetry::panics::Vital::begin();
+        let _vital = net::Vital::begin();
         if let Some(terms) = self.saved.terms.as_ref().filter(|_| self.is_member()) {
             require_no_objection(terms, operator)?;
         }

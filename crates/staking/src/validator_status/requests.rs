@@ -10,8 +10,8 @@ use beacon::api::{Validator, ValidatorStatus};
 use cluster::network::{KNOWN, REHEARSAL};
 use cluster::words::eth;
 use cluster::{FULL_DEPOSIT, GroupKey, Lock, shown_address};
+use diagnosis::validator_status::CredentialKind;
 use eth::{Address, Hash32, ValidatorIndex};
-use telemetry::validator_status::CredentialKind;
 
 use super::exits::{exit_forecast, of_age, withdrawn_from};
 use super::facts::{Facts, named};

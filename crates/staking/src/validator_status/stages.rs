@@ -2,8 +2,8 @@
 
 use beacon::api::{Validator, ValidatorStatus};
 use cluster::{Balance, GroupKey, Lock};
+use diagnosis::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
 use eth::{Address, Epoch};
-use telemetry::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
 
 use super::facts::Facts;
 use super::rules::{after, sum};

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use beacon::api::{Details, Validator, ValidatorStatus as Status};
 use beacon::client::{PendingDeposit, PendingWithdrawal};
 use cluster::{GroupKey, Lock, withdrawal_credentials};
+use diagnosis::validator_status::{CredentialKind, Stage, ValidatorSummary};
 use eth::{Address, DepositData, Epoch, Fork, Hash32, Preset, PublicKeyBytes, Slot, Spec, ValidatorIndex};
-use telemetry::validator_status::{CredentialKind, Stage, ValidatorSummary};
 
 use super::rules::{ETH, Rules};
 use super::*;

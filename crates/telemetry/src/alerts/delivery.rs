@@ -48,12 +48,19 @@ impl Failure {
 /// What waits for a receiver. It is one message at most, because later ones are folded into it.
 #[derive(Default)]
 pub(super) struct Outbox {
+    /// When the latest request has failed, if it has.
+    failed_at: Mutex<Option<tokio::time::Instant>>,
     /// With the number of the latest message in it.
     waiting: Mutex<Option<(Message, u64)>>,
     filled: Notify,
 }
 
 impl Outbox {
+    /// Whether the latest request has failed. A refused message is not repeated, so its failure counts only for an hour.
+    pub(super) fn has_failed_lately(&self) -> bool {
+        self.failed_at.lock().is_some_and(|time| time.elapsed() < Duration::from_secs(3_600))
+    }
+
     /// It never waits.
     pub(super) fn put(&self, message: Message, number: u64) {
         let mut waiting = self.waiting.lock();
@@ -85,6 +92,7 @@ impl Outbox {
                 refusals = 0;
             }
             let sent = send(&to, &message, &sender).await;
+            *self.failed_at.lock() = if sent.is_err() { Some(tokio::time::Instant::now()) } else { None };
             match sent.map_err(|failure| (failure.retry(&mut refusals), failure.why)) {
                 Ok(()) => {
                     backoff.reset();
@@ -182,12 +190,12 @@ mod tests {
     use axum::Router;
     use axum::http::{HeaderMap, header};
     use axum::routing::post;
+    use diagnosis::status::Level;
     use serde_json::json;
     use tokio::sync::mpsc;
 
     use super::super::message::tests::alert;
     use super::*;
-    use crate::verdict::Level;
 
     /// The host and the port.
     async fn serve(router: Router) -> String {

@@ -4,6 +4,11 @@
 use std::collections::BTreeSet;
 
 use cluster::GroupKey;
+use diagnosis::losses::{RULES, Rule};
+use diagnosis::risk::Lapse;
+use diagnosis::samples::healthy;
+use diagnosis::status::Level;
+use diagnosis::{Facts, Identity, Observations};
 use duty::beacon_nodes::Condition;
 use duty::{Duty, DutyKind, DutyReport, Input, Notice, Reason, Time};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Spec, Version};
@@ -11,11 +16,7 @@ use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 
 use super::situation::{Situation, Sources};
-use crate::losses::{RULES, Rule};
-use crate::metrics::{Identity, Metrics};
-use crate::status::{Lapse, Status};
-use crate::verdict::tests::healthy;
-use crate::verdict::{Facts, Level, Verdict};
+use crate::metrics::Metrics;
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([7; 48]));
 
@@ -40,7 +41,7 @@ const STAGES: [Reason; 6] = [
 /// A node of a healthy cluster.
 struct Node {
     spec: Spec,
-    status: Status,
+    status: Observations,
     registry: Registry,
     metrics: Metrics,
     slot: u64,
@@ -56,7 +57,7 @@ impl Node {
         let mut registry = Registry::default();
         let metrics = Metrics::register(&mut registry, &Identity::default(), 0);
         let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Gloas);
-        Node { spec, status: Status::new(0, Time(0)), registry, metrics, slot: 96 }
+        Node { spec, status: Observations::new(0, Time(0)), registry, metrics, slot: 96 }
     }
 
     fn now(&self) -> Time {
@@ -66,7 +67,8 @@ impl Node {
     /// Lets a duty of this kind have that fate in each of the next slots.
     fn run(&mut self, kind: DutyKind, fate: Fate, slots: u64) {
         for _ in 0..slots {
-            let (duty, now, history) = (Duty::new(Slot(self.slot), kind), self.now(), &self.status.history);
+            let (duty, now, history) =
+                (Duty::new(Slot(self.slot), kind), self.now(), &mut self.status.history);
             history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             if let Fate::Missed(reason) = fate {
                 let (participants, absent) = (Vec::new(), Vec::new());
@@ -86,11 +88,12 @@ impl Node {
         }
         // The newest votes are published, and no block follows for a while.
         if matches!(kind, DutyKind::Attester | DutyKind::SyncMessage) && fate == Fate::LeftOut {
-            let (duty, history) = (Duty::new(Slot(self.slot), kind), &self.status.history);
-            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), self.now(), &self.spec);
+            let (duty, history) = (Duty::new(Slot(self.slot), kind), &mut self.status.history);
+            let now = Time(self.spec.slot_start_ns(duty.slot));
+            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             history.happened(
                 &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
-                self.now(),
+                now,
                 &self.spec,
             );
             self.slot += 10;
@@ -107,11 +110,11 @@ impl Node {
 
     /// The remedy of the trouble with this key. All views must agree on it. `alert` is the beginning of its alert's key.
     fn shown(&self, key: &str, alert: &str) -> Option<String> {
-        let verdict = Verdict::of(&self.facts());
+        let verdict = diagnosis::diagnose(&self.facts());
         let trouble = verdict.troubles.iter().find(|trouble| String::from(trouble.key) == key);
         assert!(trouble.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
 
-        verdict.show_losses(&self.metrics);
+        crate::monitor::show_losses(&verdict, &self.metrics);
         let mut page = String::new();
         prometheus_client::encoding::text::encode(&mut page, &self.registry).expect("text");
         let what = key.trim_end_matches("/0");
@@ -127,9 +130,6 @@ impl Node {
             slot: Slot(self.slot),
             slots_since_start: self.slot,
             blind_until: Slot(0),
-            free_bytes: None,
-            backup_due: None,
-            changes: &[],
             earnings: None,
             fees: Vec::new(),
             validators: &[],
@@ -143,15 +143,20 @@ impl Node {
             .map(|concern| &concern.alert)
             .chain(news)
             .find(|it| it.key.starts_with(alert));
-        let cause = |remedy: &String| remedy.split(" `phalanx").next().map(str::to_owned);
-        assert_eq!(told.and_then(|it| cause(&it.remedy)), trouble.and_then(|it| cause(&it.remedy)), "{key}");
+        assert_eq!(told.is_some(), trouble.is_some(), "{key}");
+        assert!(
+            told.zip(trouble).is_none_or(|(told, trouble)| told.remedy.contains(&trouble.cause)
+                || told.title == trouble.title && told.remedy.ends_with(&trouble.remedy)),
+            "{key}"
+        );
         trouble.map(|trouble| trouble.remedy.clone())
     }
 }
 
 #[test]
 fn each_duty_that_is_lost_at_any_stage_is_shown_with_its_cause_until_it_succeeds_again() {
-    for Rule { kind, key, .. } in &RULES {
+    for Rule { kind, .. } in &RULES {
+        let key = diagnosis::status::Subject::Loss(*kind).name();
         let is_looked_for = matches!(kind, DutyKind::Proposer | DutyKind::Attester | DutyKind::SyncMessage);
         let alert = if *kind == DutyKind::Proposer { "block/" } else { key };
         for fate in STAGES.map(Fate::Missed).into_iter().chain(is_looked_for.then_some(Fate::LeftOut)) {
@@ -187,16 +192,16 @@ fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
     for (lapse, key) in
         [(Lapse::FeeRecipients(0), "fee_recipients/0"), (Lapse::Registrations, "registrations")]
     {
-        let node = Node::new();
-        node.status.lapses.note(lapse, Some("it answers 500".to_owned()));
+        let mut node = Node::new();
+        node.status.note_lapse(lapse, Some("it answers 500".to_owned()));
         assert!(node.shown(key, key).is_some_and(|remedy| remedy.contains("it answers 500")), "{key}");
         let mut facts = node.facts();
         facts.beacon_nodes[0].1 = Condition::Down;
         assert!(
-            Verdict::of(&facts).troubles.iter().all(|trouble| trouble.key.loss().is_none()),
+            diagnosis::diagnose(&facts).troubles.iter().all(|trouble| String::from(trouble.key) != key),
             "one cause is one trouble"
         );
-        node.status.lapses.note(lapse, None);
+        node.status.note_lapse(lapse, None);
         assert_eq!(node.shown(key, key), None);
     }
 }

@@ -1,8 +1,7 @@
 //! A message for the operator, before it is put into the form of a service.
 
+use diagnosis::status::Level;
 use serde::Serialize;
-
-use crate::verdict::Level;
 
 /// The most alerts of a message. It bounds what waits for a receiver that is away.
 const MOST_ALERTS: usize = 32;

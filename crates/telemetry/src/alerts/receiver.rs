@@ -3,11 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use diagnosis::status::Level;
 use serde_json::{Value, json};
 use url::Url;
 
 use super::message::Message;
-use crate::verdict::Level;
 
 /// ntfy turns a message of more than 4,096 bytes into an attachment. Telegram refuses more than 4,096 characters.
 const MOST_BYTES: usize = 4_000;

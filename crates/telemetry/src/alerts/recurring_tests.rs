@@ -75,12 +75,11 @@ async fn deliveries(action: &str) {
 async fn stores(action: &str) {
     let place = tempfile::tempdir().expect("a directory");
     let file = place.path().join(store::names::ALERTS);
-    let alerts = Alerts::default();
     let (memory, to_store) = watch::channel(None);
-    tokio::spawn(alerts.clone().use_disk(file.clone(), to_store));
-    // The task measures the free space at its start, and after each attempt to store.
-    let has_measured = || alerts.0.free_bytes.lock().take().is_some();
-    assert_comes(action, 0, until(has_measured)).await;
+    let (report, mut results) = tokio::sync::mpsc::channel(1);
+    tokio::spawn(super::store_memory(file.clone(), to_store, move |written| {
+        report.try_send(written.is_err()).expect("there is room")
+    }));
     for (attempt, outcome) in OUTCOMES.into_iter().enumerate() {
         if outcome == Outcome::Failure {
             std::fs::remove_file(&file).expect("it was stored");
@@ -88,7 +87,7 @@ async fn stores(action: &str) {
         }
         let latest = AlertScheduler::new(None, 1_000 + attempt as u64).memory().clone();
         memory.send_replace(Some(latest.clone()));
-        assert_comes(action, attempt, until(has_measured)).await;
+        assert_eq!(assert_comes(action, attempt, results.recv()).await, Some(outcome == Outcome::Failure));
         if outcome == Outcome::Failure {
             std::fs::remove_dir(&file).expect("it is empty");
             continue;

@@ -6,12 +6,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::words::duration;
+use diagnosis::status::{Level, Subject};
+use diagnosis::validator_status::{Stage, ValidatorSummary};
 use serde::{Deserialize, Serialize};
 
 use super::message::{Alert, Message, State};
 use super::situation::{Concern, Situation, new_stage};
-use crate::validator_status::{Stage, ValidatorSummary};
-use crate::verdict::{Level, Subject};
 
 /// A trouble that has not been told is forgotten after a break of so many seconds. With shorter breaks its times add up, so a
 /// node that crashes again and again is noticed.

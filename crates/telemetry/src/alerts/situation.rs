@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use cluster::words::{count, eth_cut};
+use diagnosis::explanation::explain;
+use diagnosis::facts::Tally;
+use diagnosis::findings::{gap_names, of_loss};
+use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, is_missed, losses};
+use diagnosis::risk::{Lapse, Risk};
+use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
+use diagnosis::validator_status::{Stage, ValidatorSummary};
+use diagnosis::words::{capitalized, sentence};
+use diagnosis::{Facts, Readiness, diagnose};
 use duty::{DutyKind, Reason};
+use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 use eth::{Slot, Spec};
 
 use super::message::{Alert, State, inert};
-use crate::beacon_nodes;
-use crate::changes::ChangeView;
-use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
-use crate::losses::{Loss, cause, is_missed, losses};
-use crate::status::{Lapse, Readiness, TOO_FEW_NODES};
-use crate::validator_status::{Stage, ValidatorSummary};
-use crate::verdict::{
-    ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, gap_names, sentence,
-};
-use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
 const PATIENCE_S: u64 = 20;
@@ -37,7 +37,7 @@ const START_EPOCHS: u64 = 5;
 
 const ENOUGH_NODES: &str = "The cluster has enough nodes again";
 
-/// What the node knows. Changes, earnings and validators are empty until it has learnt them.
+/// What the node knows. Earnings and validators are empty until it has learnt them.
 pub(super) struct Sources<'a> {
     pub(super) facts: Facts,
     pub(super) peer_names: &'a [String],
@@ -46,9 +46,6 @@ pub(super) struct Sources<'a> {
     pub(super) slots_since_start: u64,
     /// That of the previous situation.
     pub(super) blind_until: Slot,
-    pub(super) free_bytes: Option<u64>,
-    pub(super) backup_due: Option<String>,
-    pub(super) changes: &'a [ChangeView],
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
     pub(super) validators: &'a [ValidatorSummary],
@@ -108,24 +105,27 @@ impl<'a> Situation<'a> {
     }
 
     pub(super) fn of(mut sources: Sources<'a>) -> Situation<'a> {
-        sources.facts.nodes.iter_mut().for_each(|node| node.operator = inert(&node.operator));
-        sources.facts.lapses.values_mut().for_each(|answer| *answer = inert(answer));
-        let (facts, verdict) = (&sources.facts, Verdict::of(&sources.facts));
+        make_inert(&mut sources.facts);
+        let facts = &sources.facts;
+        let verdict = diagnose(facts);
         let is_able = verdict.nodes.get(facts.me).is_some_and(|node| node.state == NodeState::Able);
         let blind_until = if is_able { sources.blind_until } else { sources.slot };
         let seen = |tallies: &[Tally]| tallies.partition_point(|tally| tally.slot > blind_until);
-        let mut concerns: Vec<Concern> =
-            verdict.troubles.iter().filter_map(|trouble| concern(trouble, &verdict, &sources)).collect();
+        let mut concerns: Vec<Concern> = verdict
+            .troubles
+            .iter()
+            .chain(verdict.tasks.iter().flatten())
+            .filter_map(|finding| concern(finding, &verdict, &sources))
+            .collect();
         concerns.extend(long_starts(&verdict, &sources));
         // Too few nodes are one trouble, whatever they cost.
-        let has_enough_nodes = verdict.margin.able >= verdict.margin.needed;
-        concerns.extend(losses(facts, blind_until).filter(|_| has_enough_nodes).filter_map(lasting_loss));
-        concerns.extend(sources.free_bytes.and_then(disk));
-        concerns.extend(sources.changes.iter().filter(|change| change.waits_for_me).map(change));
-        // Only the operator ends it, so its end is no news.
-        let backup =
-            |why: &String| Concern::new("backup", Level::Poor, "A backup is due", why, "").after(3_600);
-        concerns.extend(sources.backup_due.iter().map(backup));
+        if verdict.margin.able >= verdict.margin.needed {
+            concerns.extend(losses(facts, blind_until).filter_map(lasting_loss));
+        }
+        concerns.extend(gloas(&verdict, facts));
+        let approvals = verdict.tasks.iter().flatten().filter(|task| task.key == Subject::Approval);
+        concerns
+            .extend(facts.changes.iter().filter(|change| change.waits_for_me).zip(approvals).map(approval));
 
         // Only the next signature shows that signing works again, and with few validators that takes an epoch.
         let unproven =
@@ -136,6 +136,10 @@ impl<'a> Situation<'a> {
         // A validator client shows its settings only once in an epoch.
         if sources.slots_since_start <= sources.spec.slots_per_epoch {
             undecided.push(Subject::Gloas.into());
+        }
+        // Only a healthy beacon node shows that the chain finalizes again.
+        if facts.epochs_without_finality == 0 {
+            undecided.push(Subject::Finality.into());
         }
         // A stop that has come is no good news.
         if facts.readiness == Readiness::SharesExpired {
@@ -160,8 +164,20 @@ impl<'a> Situation<'a> {
             peer_names: sources.peer_names,
             margin: Some(verdict.margin.text),
             blind_until,
-            is_working: verdict.is_working,
+            is_working: verdict.is_working == Some(true),
         }
+    }
+}
+
+/// Peers and beacon nodes have chosen these texts.
+fn make_inert(facts: &mut Facts) {
+    let operators = facts.nodes.iter_mut().map(|node| &mut node.operator);
+    let of_changes = facts
+        .changes
+        .iter_mut()
+        .flat_map(|change| [&mut change.title, &mut change.author].into_iter().chain(&mut change.missing));
+    for text in operators.chain(facts.lapses.values_mut()).chain(of_changes) {
+        *text = inert(text);
     }
 }
 
@@ -178,11 +194,11 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
     let patience_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
     if facts.wait.is_some() {
-        let concern = own_node(&sentence(&facts.explanation)).after(patience_s);
+        let concern = own_node(&explain(facts).sentences()).after(patience_s);
         concerns.push(Concern { alert: Alert { key: START.to_owned(), ..concern.alert }, ..concern });
     }
     if verdict.margin.able < verdict.margin.needed
-        && !verdict.lacks_nodes()
+        && !verdict.has(Subject::Standstill)
         && facts.readiness != Readiness::Brake
     {
         let (key, title) =
@@ -193,12 +209,22 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
     concerns
 }
 
-fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
+fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
     let epoch_s = epoch_s(spec);
-    // The standstill's own remedy says whom to call.
-    let is_of_peer = matches!(trouble.key, Subject::Peer(_) | Subject::PeerSigning(_));
-    let remedy = if is_of_peer && verdict.lacks_nodes() { "" } else { &trouble.remedy };
-    let with = |key: &str, ending: &str| Concern::new(key, trouble.level, &trouble.title, remedy, ending);
+    let remedy = match trouble.key {
+        // The standstill's own remedy says whom to call.
+        Subject::Peer(_) | Subject::PeerSigning(_) if verdict.has(Subject::Standstill) => String::new(),
+        // The titles of these say too little about their cost.
+        Subject::Lapse(_)
+        | Subject::Risk(_)
+        | Subject::Disk
+        | Subject::Finality
+        | Subject::Fork
+        | Subject::ForkSchedule
+        | Subject::TwoClientRule => format!("{} {}", trouble.consequence, trouble.remedy),
+        _ => trouble.remedy.clone(),
+    };
+    let with = |key: &str, ending: &str| Concern::new(key, trouble.level, &trouble.title, &remedy, ending);
     let own_as = |key: String| {
         let concern = own_node(&trouble.remedy);
         Concern { alert: Alert { key, ..concern.alert }, ..concern }
@@ -220,11 +246,7 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::NotReady, Readiness::ValidatorClientSilent | Readiness::KeysMissing) => {
             own_as(Subject::PeerSigning(facts.me).into())
         }
-        (Subject::NotReady, _) => {
-            let advice =
-                facts.beacon_nodes.iter().find_map(|(_, condition)| beacon_nodes::remedy(*condition));
-            own_node(format!("{} {}", trouble.remedy, advice.unwrap_or_default()).trim_end())
-        }
+        (Subject::NotReady, _) => own_node(&trouble.remedy),
         (Subject::Split, _) => with(&key, "The beacon nodes agree again"),
         (Subject::Peer(position), _) => with(&key, &format!("{} is back", operator(position))),
         // A peer that has just started may have been taken for a settled one: its clock or its program may hide its start.
@@ -250,9 +272,21 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Lapse(Lapse::Registrations), _) => {
             with(&key, "The builder registrations are accepted again")
         }
-        (Subject::Gloas, _) => {
-            Concern { causes: gap_names(facts), ..with(&key, "The node finds nothing more to do for Gloas") }
+        (Subject::Disk, _) => with(&key, "The disk has room again"),
+        (Subject::Finality, _) => with(&key, "The chain finalizes again"),
+        (Subject::TwoClientRule, _) => {
+            with(&key, "The two-client rule stops no node any more").after(epoch_s)
         }
+        // With one validator, two late blocks in a row are enough for the finding.
+        (Subject::Rewards, _) => with(&key, "").after(2 * epoch_s),
+        (Subject::Exit, _) => with(&key, "").after(epoch_s),
+        // Only the operator ends it, so its end is no news.
+        (Subject::Backup, _) => with(&key, "").after(3_600),
+        // A message about a failing receiver would mostly go to that receiver.
+        (Subject::Risk(Risk::AlertUndelivered(_)) | Subject::Deposit | Subject::Unknown, _) => return None,
+        (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
+        // `gloas` and `approval` make the alerts of these.
+        (Subject::Gloas | Subject::Approval, _) => return None,
         (Subject::Bids, _) => with(&key, "No block of the last epochs has lacked the builders' bids"),
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
@@ -261,27 +295,33 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
 
 /// Each missed block is news of its own.
 fn lasting_loss(loss: Loss) -> Option<Concern> {
-    let ending = format!("{} succeed again", loss.rule.what);
-    (loss.rule.kind != DutyKind::Proposer)
-        .then(|| Concern::new(loss.rule.key, Level::Poor, &loss.title(), &loss.remedy(), &ending))
+    if loss.rule.kind == DutyKind::Proposer {
+        return None;
+    }
+    let Finding { key, level, title, remedy, .. } = of_loss(&loss);
+    Some(Concern::new(key.name(), level, &title, &remedy, &format!("{} succeed again", loss.rule.what)))
 }
 
-fn disk(free_bytes: u64) -> Option<Concern> {
-    let level = if free_bytes < TOO_LITTLE_SPACE { Level::Wrong } else { Level::Poor };
-    let title = format!("The disk is filling up: {} MB are free", free_bytes / 1_000_000);
-    let remedy = "Make room. A node that cannot write its slashing ledger signs nothing.";
-    (free_bytes < LITTLE_SPACE)
-        .then(|| Concern::new("disk", level, &title, remedy, "The disk has room again"))
-}
-
-fn change(change: &ChangeView) -> Concern {
-    let (title, author) = (inert(&change.title), inert(&change.author));
-    let remedy = format!(
-        "It comes from {author}. `phalanx approve` on this node's machine shows what it does, and asks."
+/// One alert names all causes, and is sent again for a new one.
+fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
+    let findings: Vec<&Finding> =
+        verdict.troubles.iter().filter(|trouble| trouble.key == Subject::Gloas).collect();
+    let remedies: Vec<&str> = findings.iter().map(|finding| finding.remedy.as_str()).collect();
+    let Finding { key, level, title, .. } = findings.first()?;
+    let concern = Concern::new(
+        key.name(),
+        *level,
+        title,
+        &remedies.join(" "),
+        "The node finds nothing more to do for Gloas",
     );
-    let waits = format!("A change waits for your approval: {title}");
-    // Mostly the operator's own answer ends it, so its end is no news.
-    Concern::new(&format!("change/{}", change.id), Level::Poor, &waits, &remedy, "").after(0)
+    Some(Concern { causes: gap_names(facts), ..concern })
+}
+
+/// Mostly the operator's own answer ends it, so its end is no news.
+fn approval((change, task): (&Change, &Finding)) -> Concern {
+    let remedy = format!("It comes from {}. {}", change.author, task.step);
+    Concern::new(&format!("change/{}", change.id), task.level, &task.title, &remedy, "").after(0)
 }
 
 /// The beacon node's rewards and this node's own view give the same key for a block, so it is told by whichever comes first.
@@ -345,7 +385,7 @@ fn paid_blocks(summary: &Summary, seen: &[Tally]) -> Vec<(u64, Alert)> {
 fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
-        true if tally.reason == Some(Reason::StartedLate.code()) => return None,
+        true if tally.reason == Some(Reason::StartedLate) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
         true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
         true => {

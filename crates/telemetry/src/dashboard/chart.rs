@@ -1,11 +1,10 @@
 //! The dashboard's charts, as pictures. They hold numbers and times only: the page names their lines.
 
+use diagnosis::history::{History, Steps};
 use duty::DutyKind;
 use eth::Spec;
 use plotters::prelude::*;
 use serde::Deserialize;
-
-use crate::history::{Known, Steps};
 
 /// Red, green and blue of each line, readable on a light and on a dark page. There is one for each node of the largest cluster.
 pub(super) const COLOURS: [(u8, u8, u8); 13] = [
@@ -54,9 +53,9 @@ enum Subject {
 }
 
 impl Wanted {
-    pub(super) fn lines(&self, known: &Known, nodes: usize) -> Vec<Line> {
+    pub(super) fn lines(&self, history: &History, nodes: usize) -> Vec<Line> {
         let line = |time_ms: &dyn Fn(&Steps) -> Option<i64>| -> Line {
-            let votes = known.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
+            let votes = history.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
             votes.filter_map(|(duty, steps)| Some((duty.slot.0, time_ms(steps)? as f64 / 1e3))).collect()
         };
         let delay = |peer| line(&|steps| Some(steps.signed_by.get(&peer)? - steps.signed_by.values().min()?));
@@ -138,16 +137,18 @@ mod tests {
 
     #[test]
     fn each_signature_is_a_point_after_the_first_of_its_slot() {
-        let mut known = Known::default();
+        let mut history = History::default();
         let wanted = Wanted { of: Subject::Peers, width: u32::MAX, utc_offset_minutes: -90 };
         assert!(
-            wanted.draw(&wanted.lines(&known, 3), &spec()).is_some_and(|svg| svg.contains(r#"width="2000""#))
+            wanted
+                .draw(&wanted.lines(&history, 3), &spec())
+                .is_some_and(|svg| svg.contains(r#"width="2000""#))
         );
         for (slot, kind) in [(15_000_000, DutyKind::Attester), (15_000_001, DutyKind::Proposer)] {
             let steps = Steps { signed_by: [(0, 1_500), (2, 1_000)].into(), ..Steps::default() };
-            known.duties.insert(Duty::new(Slot(slot), kind), steps);
+            history.duties.insert(Duty::new(Slot(slot), kind), steps);
         }
-        let lines = wanted.lines(&known, 3);
+        let lines = wanted.lines(&history, 3);
         assert_eq!(lines, [vec![(15_000_000, 0.5)], vec![], vec![(15_000_000, 0.0)]]);
         let svg = wanted.draw(&lines, &spec()).expect("a picture");
         // That slot begins at 08:00 UTC.

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use cluster::{GroupKey, shown_address};
+use diagnosis::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
+use earnings::{Totals, ValidatorEarnings};
 use eth::{Address, ValidatorIndex};
 use serde::{Deserialize, Serialize};
-
-use crate::validator_status::{CredentialKind, NextStage, Stage, ValidatorSummary};
-use earnings::{Totals, ValidatorEarnings};
 
 /// The validators on one page.
 const PAGE: usize = 10;

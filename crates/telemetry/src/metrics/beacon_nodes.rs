@@ -110,8 +110,9 @@ fn label_of(layer: Layer, client: Option<ClientCode>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::samples::{cluster, in_trouble};
+
     use super::*;
-    use crate::beacon_nodes::tests::{cluster, in_trouble};
 
     #[test]
     fn the_metrics_follow_the_latest_review_and_have_no_label_that_a_peer_has_invented() {

@@ -1,5 +1,6 @@
 //! Metrics of consensus instances, and of the protocol that the cluster uses.
 
+use diagnosis::protocol::{is_fast, leader_of};
 use duty::{ClusterProtocol, Duty, DutyKind, Notice, Time};
 use eth::Spec;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -11,7 +12,6 @@ use prometheus_client::registry::Registry;
 use qbft::{PeerIndex, Round};
 
 use super::{OfDuty, OfPeer, delay_s, of, short_histogram};
-use crate::protocol::{is_fast, leader_of};
 
 /// Both protocols run this algorithm with this timer, so a series continues when the cluster changes its protocol.
 const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";

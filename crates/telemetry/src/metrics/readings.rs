@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use beacon::Client;
+use diagnosis::Readiness;
 use duty::DutyKind;
 use net::{Host, PeerReading};
 
 use super::{Metrics, OfDuty};
-use crate::status::Readiness;
 
 /// The state of the node at one moment. Counts and sums are totals since the start.
 #[derive(Clone, Default)]

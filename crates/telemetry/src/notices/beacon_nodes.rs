@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use cluster::words::duration;
+use diagnosis::{Observations, beacon_nodes};
 use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Side};
+use parking_lot::Mutex;
 use qbft::PeerIndex;
-
-use crate::beacon_nodes;
-use crate::status::Status;
 
 /// Logs the new condition of one of this node's beacon nodes. `problem` is its latest failed request, with the remedy for that.
 /// `lasted` is the length of a trouble that has ended.
@@ -43,7 +42,7 @@ pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duratio
     tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "a beacon node is still {words}");
 }
 
-pub(super) fn log_split(sides: &[Side], status: &Status, name: impl Fn(PeerIndex) -> String) {
+pub(super) fn log_split(sides: &[Side], status: &Mutex<Observations>, name: impl Fn(PeerIndex) -> String) {
     if sides.is_empty() {
         return tracing::info!(topic = "beacon", "the split is over: the cluster's beacon nodes agree again");
     }
@@ -51,7 +50,11 @@ pub(super) fn log_split(sides: &[Side], status: &Status, name: impl Fn(PeerIndex
     tracing::error!(topic = "beacon", text, "the beacon nodes have split");
 }
 
-pub(super) fn log_exposure(exposure: &Exposure, status: &Status, name: impl Fn(PeerIndex) -> String) {
+pub(super) fn log_exposure(
+    exposure: &Exposure,
+    status: &Mutex<Observations>,
+    name: impl Fn(PeerIndex) -> String,
+) {
     let text =
         beacon_nodes::exposure(&Overview { exposure: exposure.clone(), ..latest(status) }, name).join(" ");
     if exposure.lacks_second_client || exposure.harm() == Harm::WrongFork {
@@ -61,22 +64,23 @@ pub(super) fn log_exposure(exposure: &Exposure, status: &Status, name: impl Fn(P
     }
 }
 
-fn latest(status: &Status) -> Overview {
-    status.beacon_nodes().1.as_deref().cloned().unwrap_or_default()
+fn latest(status: &Mutex<Observations>) -> Overview {
+    status.lock().beacon_overview.as_deref().cloned().unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::samples::{cluster, in_trouble, name};
     use duty::Time;
 
     use super::*;
-    use crate::beacon_nodes::tests::{cluster, in_trouble, name};
 
     #[test]
     fn each_change_is_one_line_whose_level_says_how_bad_it_is() {
-        let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
+        let (status, file) =
+            (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));
         let (overview, stopped) = (in_trouble(), cluster(&["LHGE", "LHNM", "NBBU", "TKRH"], false));
-        status.set_beacon_overview(overview.clone().into());
+        status.lock().beacon_overview = Some(overview.clone().into());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
             log_beacon_node("one", Condition::Behind, overview.local.first(), Some("timed out"), None);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use telemetry::usage::Usage;
+use store::usage::Usage;
 use tokio::process::{Child, Command};
 use url::Url;
 

@@ -59,7 +59,7 @@ impl WaitMeter {
 
 /// The threads of a keeper and its node, each with the nanoseconds that it has waited since its start.
 fn threads(process: u32) -> impl Iterator<Item = (u32, u64)> {
-    let processes = telemetry::usage::with_children(process).into_iter();
+    let processes = store::usage::with_children(process).into_iter();
     let entries =
         processes.flat_map(|process| std::fs::read_dir(format!("/proc/{process}/task"))).flatten().flatten();
     entries.filter_map(|thread| {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use diagnosis::Readiness;
 use mockchain::Clock;
-use telemetry::status::Readiness;
 
 use super::nodes::Nodes;
 use crate::Error;

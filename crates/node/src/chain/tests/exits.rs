@@ -1,7 +1,7 @@
 //! Complete exits are offered until the chain shows them.
 
+use diagnosis::exits::Outcome;
 use eth::{SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
-use telemetry::exits::Outcome;
 
 use super::*;
 
@@ -39,7 +39,7 @@ async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its
     let (chain, _) = started(&store, "active_ongoing", 400).await;
     let (duty, seats) = (Duty::new(Slot(0), DutyKind::Exit), vec![Seat::from(KEYS[0])]);
     chain.clone().published(duty, seats, Publication::Exit(EXIT), Instant::now()).await;
-    assert_eq!(chain.status().exits.all()[&KEYS[0]].outcome, Some(Outcome::Refused));
+    assert_eq!(chain.status().read(|state| state.exits.all())[&KEYS[0]].outcome, Some(Outcome::Refused));
     for (status, code, expected) in [
         ("pending_queued", 400, 0),
         ("active_ongoing", 400, 1),
@@ -89,7 +89,7 @@ async fn a_dropped_exit_is_neither_stored_nor_offered_however_it_is_completed() 
         store.write(&KEYS[0], EXIT).expect("written");
         chain.offer_stored_exits().await;
         assert_eq!(*offers.borrow(), 0);
-        assert_eq!(chain.status().exits.all()[&KEYS[0]].outcome, Some(Outcome::Dropped));
+        assert_eq!(chain.status().read(|state| state.exits.all())[&KEYS[0]].outcome, Some(Outcome::Dropped));
 
         store.want_again(&KEYS[0], Epoch(0));
         chain.offer_stored_exits().await;

@@ -3,9 +3,9 @@
 use axum::body::Bytes;
 use axum::routing::post;
 use cluster::builders::{Builder, BuilderList};
+use diagnosis::facts::LostBids;
 use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{BuilderConfig, BuilderRequestAuth, Container, SignatureBytes, SignedBuilderRequestAuth};
-use telemetry::status::LostBids;
 
 use super::*;
 
@@ -90,7 +90,7 @@ async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
         let duty::Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };
         assert_eq!(proposal.bid_gwei(), Some(expected_gwei), "{habit:?}");
         let expected_loss = if expected_gwei == 1 { Some(LostBids::Spoiled) } else { None };
-        assert_eq!(status.builders.lock().lost_bids_since(SLOT), expected_loss, "{habit:?}");
+        assert_eq!(status.read(|state| state.builders.lost_bids_since(SLOT)), expected_loss, "{habit:?}");
     }
 }
 
@@ -106,7 +106,7 @@ async fn a_builder_whose_request_too_few_have_signed_is_named_in_the_status() {
     chain.config.builders.list.send_replace(BuilderList { timestamp: 1, builders: vec![listed()] });
     let block = chain.produce_gloas_block(&chain.config.client, SLOT, SignatureBytes::ZERO, None, 100).await;
     assert_eq!(block.expect("a block").proposal.bid_gwei(), Some(1));
-    let lost = chain.config.status.builders.lock().lost_bids_since(SLOT);
+    let lost = chain.config.status.read(|state| state.builders.lost_bids_since(SLOT));
     assert_eq!(lost, Some(LostBids::Unsigned(vec!["relay".to_owned()])));
 }
 

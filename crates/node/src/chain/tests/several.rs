@@ -138,7 +138,7 @@ fn is_clients(position: usize, expected: Clients) -> impl Fn(&Input) -> bool {
 }
 
 fn readiness(chain: &ChainClient) -> Readiness {
-    chain.config.status.readiness(duty::Time(0), &chain.config.spec)
+    chain.config.status.read(|state| state.readiness(duty::Time(0), &chain.config.spec))
 }
 
 #[tokio::test]

@@ -256,13 +256,17 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
         until(async || chain.indices().await.is_some()).await;
         let (spec, slot) = (chain.spec(), Slot(6));
         let (duty, key) = (Duty::new(slot, DutyKind::Proposer), KEYS[0]);
-        let (expected, history) = (Notice::Expected { duty, key }, &chain.config.status.history);
-        history.noticed(&expected, qbft::PeerIndex(0), duty::Time(0), &spec);
+        let status = chain.status();
+        status.update(|state| {
+            state.note_notice(&Notice::Expected { duty, key }, qbft::PeerIndex(0), duty::Time(0), &spec)
+        });
         let open = [OpenDuty { duty, keys: [key].into(), decided_block: decided }];
         assert_eq!(chain.done_in(slot, &open).await.expect("the block is there").len(), usize::from(counts));
         until(async || chain.state.watched_blocks.lock().is_empty()).await;
         let mut left_out = None;
-        history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out));
+        status.update(|state| {
+            state.history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out))
+        });
         assert_eq!(left_out, Some(usize::from(counts)), "{decided:?}");
     }
 }

@@ -17,7 +17,7 @@ use crate::keeper::openness::UnconfinedReason;
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
-    pub(super) backup_due: Option<&'static str>,
+    pub(super) backup_due: Option<change::BackupNeed>,
     /// A status text that says how far the node has come in fetching newer key shares from a parcel.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,

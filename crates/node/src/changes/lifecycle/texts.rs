@@ -4,28 +4,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::lifecycle::{
-    Action, Findings, KeyAction, Lack, PeerLock, RestoredShares, Retention, SharesState, Waiting,
-};
-use cluster::{OperatorName, utc_time};
+use change::BackupNeed;
+use change::lifecycle::{Action, Findings, KeyAction, Lack, RestoredShares, Retention, SharesState, Waiting};
+use cluster::utc_time;
+use diagnosis::findings::backup_advice;
+use diagnosis::risk::{Risk, StoredFile};
+use diagnosis::shares::{NextLockFailure, SharesFacts, SharesNotice, Urgency};
 use eth::Epoch;
 use qbft::PeerIndex;
 use store::names;
-use telemetry::status::{SharesNotice, Urgency};
 use tokio::time::Instant;
 
 use super::jobs::Jobs;
 use super::reading::Snapshot;
-use super::shares_text::Surroundings;
 use crate::changes::context::Context;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::changes::switch::unix_time;
 
 /// The pause before a warning about the key shares is logged again. A single warning would get lost among the warnings about missed duties.
 const REMINDER: Duration = Duration::from_secs(60);
-
-const NO_RECOVERY_KEY: &str =
-    "The backup of this node would not restore after a change of the cluster. Run `phalanx backup` again.";
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
@@ -45,8 +42,6 @@ const DO_NOT_DEPOSIT_YET: &str = "Nobody pays for them until `phalanx deposit ch
 const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str =
     "cannot keep the brake on the disk, and tries again. The brake stays as it is";
 
-const WHOSE_SHARES_EXPIRE: &str = "WHOSE KEY SHARES HAVE AN END";
-
 const KEEP_ORIGINALS: &str = "Leave them there";
 
 const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators report a backup and work";
@@ -62,6 +57,7 @@ pub(super) struct Texts {
     /// The log messages of this step.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
+    started: Instant,
 }
 
 impl Texts {
@@ -72,6 +68,7 @@ impl Texts {
             previous_messages: BTreeSet::new(),
             current_messages: BTreeSet::new(),
             remind_at: None,
+            started: Instant::now(),
         }
     }
 
@@ -82,8 +79,8 @@ impl Texts {
         self.show_locks(&findings);
         self.show_restored_shares(&findings);
         let next_lock_failure = self.next_lock_failure(snapshot, jobs);
-        self.show_shares(&findings, snapshot, next_lock_failure.as_deref());
-        self.show_waiting(&findings, next_lock_failure);
+        self.show_shares(&findings, snapshot, next_lock_failure.clone());
+        self.show_waiting(&findings, next_lock_failure.map(|failure| failure.advice().text()));
         self.show_exit_failure(jobs);
         self.show_backups(snapshot, jobs);
         self.show_former_shares(&findings, snapshot, jobs);
@@ -100,6 +97,7 @@ impl Texts {
         let write_error = failed_write.map(|(_, why)| why);
         let read_error = snapshot.brake_failure.as_deref();
         let failure = write_error.or(read_error);
+        self.recovery.context.status.note_risk(Risk::Unstored(StoredFile::Brake), failure.is_some());
         if let Some(error) = failure
             && self.note_and_check_if_new("brake")
         {
@@ -116,8 +114,8 @@ impl Texts {
     /// Updates the status to list each peer whose cluster lock differs from ours. Logs a warning when a peer is added to that list.
     fn show_locks(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
-        // The setter returns the previous set.
-        let known_before = status.set_other_locks(findings.other_locks.clone());
+        let known_before =
+            status.update(|state| std::mem::replace(&mut state.other_locks, findings.other_locks.clone()));
         for peer in findings.other_locks.difference(&known_before) {
             let peer = host.operator(*peer);
             tracing::warn!(
@@ -130,49 +128,57 @@ impl Texts {
 
     /// Shows whether the key shares from a restored backup are confirmed. If they are not, also shows which operators to ask.
     fn show_restored_shares(&self, findings: &Findings) {
-        let Context { host, status, .. } = &*self.recovery.context;
         let Some(verdict) = &findings.restored else { return };
-        status.update(|state| state.are_shares_confirmed = *verdict == RestoredShares::Confirmed);
-        let mut advice = None;
+        let mut unconfirming = None;
         if let RestoredShares::Unconfirmed(peers) = verdict {
-            let names_and_locks = peers.iter().map(|peer| (host.operator(*peer), findings.locks[peer]));
-            advice = Some(whom_to_ask(names_and_locks));
+            unconfirming = Some(peers.iter().map(|peer| (*peer, findings.locks[peer])).collect());
         }
-        status.set_whom_to_ask(advice);
+        self.recovery.context.status.update(|state| {
+            state.are_shares_confirmed = *verdict == RestoredShares::Confirmed;
+            state.unconfirming_peers = unconfirming;
+        });
     }
 
-    /// If the next lock cannot be read or verified, returns a message for the operator.
-    fn next_lock_failure(&self, snapshot: &Snapshot, jobs: &Jobs) -> Option<String> {
+    /// Returns why the next lock cannot be read or verified, if it cannot.
+    fn next_lock_failure(&self, snapshot: &Snapshot, jobs: &Jobs) -> Option<NextLockFailure> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
         let error = failure.map(|(_, why)| why).or(snapshot.next_failure.as_deref())?;
-        Some(format!(
-            "this node does not switch to its next lock, because it could not start with it: {error}. Put another operator's copy of the \
-             new cluster-lock.json into {}; the node then goes on by itself",
-            self.recovery.context.lock_rotation().output().display()
-        ))
+        let directory = self.recovery.context.lock_rotation().output();
+        Some(NextLockFailure { error: error.to_owned(), directory: directory.display().to_string() })
     }
 
     /// Shows the state of the key shares, and what the operator has to do about it.
-    fn show_shares(&mut self, findings: &Findings, snapshot: &Snapshot, next_lock_failure: Option<&str>) {
+    fn show_shares(
+        &mut self,
+        findings: &Findings,
+        snapshot: &Snapshot,
+        next_lock_failure: Option<NextLockFailure>,
+    ) {
         let context = Arc::clone(&self.recovery.context);
-        // A restored node decrypts parcels with the recovery secret from its backup.
-        let can_open_parcels = snapshot.disk.has_secret;
-        let surroundings = Surroundings {
-            spec: &context.spec,
-            now: context.epoch(),
-            finished_lock: context.lock_rotation().finished_lock(),
-            opens_parcels: can_open_parcels,
-            next_lock_failure,
-            operator_name: &|peer| OperatorName::at(peer.0).to_string(),
-        };
         // During a switch to a new lock, peers briefly announce key shares that differ from ours. This node then stops signing, but that is
         // no reason for a notice. So report a stop only once we know that our shares were replaced.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
-        let notice = if is_brief_mismatch { None } else { surroundings.notice(&findings.shares) };
-        self.log_shares(notice.as_ref());
-        *context.status.shares.lock() = notice;
+        let last_epoch = findings.shares.last_epoch();
+        let end_of =
+            |last: Epoch| unix_time(&context.spec, context.spec.first_slot(Epoch(last.0.saturating_add(1))));
+        let is_behind = matches!(findings.shares, SharesState::Behind(_));
+        let shares = SharesFacts {
+            state: if is_brief_mismatch { SharesState::Current } else { findings.shares.clone() },
+            end_s: last_epoch.map_or(0, end_of),
+            finished_lock: context.lock_rotation().finished_lock().display().to_string(),
+            // A restored node decrypts parcels with the recovery secret from its backup.
+            fetching_for_s: if snapshot.disk.has_secret {
+                Some(self.started.elapsed().as_secs())
+            } else {
+                None
+            },
+            has_abandoned: is_behind && store::ends::abandoned(&context.config.data).next().is_some(),
+            next_lock_failure,
+        };
+        self.log_shares(shares.notice(context.epoch(), |peer| context.host.operator(peer)).as_ref());
         context.status.update(|state| {
-            state.last_epoch = findings.shares.last_epoch();
+            state.shares = shares;
+            state.last_epoch = last_epoch;
             state.are_shares_replaced = findings.are_shares_replaced;
         });
     }
@@ -184,13 +190,13 @@ impl Texts {
             return;
         }
         let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
-        let is_new = self.note_and_check_if_new(&notice.cause);
+        let is_new = self.note_and_check_if_new(&notice.advice.cause);
         if is_new || is_reminder_due {
             self.remind_at = Some(Instant::now() + REMINDER);
             if notice.urgency == Urgency::Alarm {
-                tracing::error!(topic = "change", "{}", notice.text());
+                tracing::error!(topic = "change", "{}", notice.advice.text());
             } else {
-                tracing::warn!(topic = "change", "{}", notice.text());
+                tracing::warn!(topic = "change", "{}", notice.advice.text());
             }
         }
     }
@@ -236,16 +242,16 @@ impl Texts {
         let status = &recovery.context.status;
         let mut backup_reminder = snapshot.backup_due;
         if backup_reminder.is_none() && disk.recovery_keys.is_empty() {
-            backup_reminder = Some(NO_RECOVERY_KEY);
+            backup_reminder = Some(BackupNeed::NoRecoveryKey);
         }
-        status.set_backup_due(backup_reminder.map(str::to_owned));
+        status.update(|state| state.backup_need = backup_reminder);
         status.update(|state| state.has_backup = disk.has_backup);
-        let mut warnings = Vec::from_iter(backup_reminder);
+        let mut warnings = Vec::from_iter(backup_reminder.map(|need| backup_advice(need).sentences()));
         if jobs.has_deleted_former {
-            warnings.push(DELETED);
+            warnings.push(DELETED.to_owned());
         }
         for text in warnings {
-            if self.note_and_check_if_new(text) {
+            if self.note_and_check_if_new(&text) {
                 tracing::warn!(topic = "backup", "{text}");
             }
         }
@@ -269,7 +275,7 @@ impl Texts {
             // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
             Some(format!("{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."))
         };
-        context.status.set_former_shares(text);
+        context.status.update(|state| state.former_shares = text);
     }
 
     /// Shows how far a restored node has caught up. Also shows whether the peers store this node's latest *parcel*, which is an encrypted
@@ -294,7 +300,7 @@ impl Texts {
             (Some(first), Some(second)) => Some(format!("{first} {second}")),
             (first, second) => first.or(second),
         };
-        protocol.context.status.set_recovery(text);
+        protocol.context.status.update(|state| state.recovery = text);
     }
 }
 
@@ -402,24 +408,4 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
             format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it deletes them now.")
         }
     }
-}
-
-/// Returns advice for the operator of a restored node. The operator has to find out whether the key shares were replaced since the backup.
-///
-/// `peers` are the operators that have not confirmed the restored shares. The advice names each of them, with the reason.
-fn whom_to_ask(peers: impl Iterator<Item = (String, PeerLock)>) -> String {
-    let with_cause = |(name, lock)| match lock {
-        PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
-        PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
-        // This peer runs our lock, but has not confirmed the restored shares. That happens only if the peer's key shares have an expiry
-        // epoch.
-        PeerLock::Same => format!("{name}, {WHOSE_SHARES_EXPIRE},"),
-        PeerLock::Unknown => format!("{name}, whose node is not connected,"),
-    };
-    let peers: Vec<String> = peers.map(with_cause).collect();
-    let ask = if peers.is_empty() { "Find out".to_owned() } else { format!("Ask {}", peers.join(" and ")) };
-    format!(
-        "{ask} whether the cluster has changed its key shares or its operators since the backup. Only if it has not, run `phalanx \
-         slashing resume --no-new-shares`: a wrong answer can get the validators slashed"
-    )
 }

@@ -7,17 +7,18 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use cluster::{GroupKey, ShareKey};
+use diagnosis::Readiness;
 use duty::{Answer, Input, Question, Submission, Time};
 use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 use signer::RemoteSignerConfig;
-use telemetry::status::{Readiness, Status};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
 use crate::backend::EngineRequest;
 use crate::chain::tests::{chain_of, genesis, local_spec};
+use crate::status::Status;
 
 /// A field that may be absent, false or true.
 const FLAGS: [Option<bool>; 3] = [None, Some(false), Some(true)];
@@ -65,9 +66,9 @@ async fn ready_codes(chain: &ChainClient) -> [Readiness; 2] {
     let is_polled =
         |input: &Input| matches!(input, Input::Clients { .. } | Input::SyncStatus { status: None, .. });
     watch_until(chain.anew(Arc::clone(&status)), is_polled).await;
-    let signed = status.readiness(now, &spec);
-    (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key()]));
-    [signed, status.readiness(now, &spec)]
+    let signed = status.read(|state| state.readiness(now, &spec));
+    (1..=2).for_each(|epoch| status.update(|state| state.signing.permitted(Epoch(epoch), [key()])));
+    [signed, status.read(|state| state.readiness(now, &spec))]
 }
 
 #[tokio::test]

@@ -314,7 +314,7 @@ pub(super) fn read_complete_exits(scene: &Scene) -> u8 {
 
 pub(super) fn open_watermarks(scene: &Scene) -> Change<'_> {
     let (sender, latest) = watch::channel(PeerMemory::default().into());
-    drop(WatermarkFile::of(&scene.data, lock().lock_hash).store_latest(latest));
+    drop(WatermarkFile::of(&scene.data, lock().lock_hash).store_latest(latest, drop));
     Box::new(move |number| {
         sender.send_replace(PeerMemory { until: Time(number.into()), ..Default::default() }.into());
     })

@@ -15,7 +15,7 @@ impl Nicknames {
         Nicknames { labels }
     }
 
-    pub(in crate::command) fn of_status(status: &telemetry::NodeStatus) -> Nicknames {
+    pub(in crate::command) fn of_status(status: &diagnosis::NodeStatus) -> Nicknames {
         Nicknames::new(status.peers.iter().map_while(|peer| peer.operator.clone()).collect())
     }
 

@@ -68,20 +68,15 @@ impl<'a> PendingChanges<'a> {
             return Vec::new();
         }
         let asked = async {
-            tokio::time::timeout(NAMES, telemetry::fetch_status(approver.running.monitoring_address)).await
+            tokio::time::timeout(NAMES, setup::monitoring::fetch_status(approver.running.monitoring_address))
+                .await
         };
-        let status: telemetry::NodeStatus =
+        let status: diagnosis::NodeStatus =
             self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
-        // The node of another cluster may answer at that address.
-        let is_ours =
-            status.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(self.lock.lock_hash));
-        status
-            .peers
-            .iter()
-            .filter(|_| is_ours)
-            .map_while(|peer| peer.operator.as_deref())
-            .map(terminal::one_line)
-            .collect()
+        if !status.runs_lock(self.lock.lock_hash) {
+            return Vec::new();
+        }
+        status.peers.iter().map_while(|peer| peer.operator.as_deref()).map(terminal::one_line).collect()
     }
 
     /// The numbers of these operators.

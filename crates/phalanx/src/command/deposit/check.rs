@@ -27,7 +27,11 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::FAILURE);
     }
     let runtime = runtime()?;
-    let view = runtime.block_on(ClusterView::fetch(arguments.running.monitoring_address))?;
+    let address = arguments.running.monitoring_address;
+    let status = runtime.block_on(setup::monitoring::fetch_status(address))?;
+    let no_node =
+        || setup::monitoring::Error::NoStatus { address, why: "another program answers there".to_owned() };
+    let view = ClusterView::of(status).ok_or_else(no_node)?;
     if let Some((operators, time)) = view.switching() {
         terminal::say(&format!(
             "Pay nothing yet: the nodes restart in turns to take the new validators.\nStill to come: {}.\nAsk again after {}.",

@@ -5,12 +5,13 @@ use std::process::ExitCode;
 
 use change::exit_record::ExitRecord;
 use cluster::GroupKey;
+use diagnosis::exits::{OpenExit, Outcome};
+use diagnosis::validator_status::Stage;
 use eth::{Address, Epoch, ValidatorIndex};
 use serde::Serialize;
+use setup::monitoring::fetch_exits;
 use staking::chain_view::{ChainView, ValidatorStatus};
 use staking::validator_status::summaries;
-use telemetry::exits::{OpenExit, Outcome, fetch_exits};
-use telemetry::validator_status::Stage;
 
 use super::file;
 use crate::arguments::ExitList;
@@ -70,7 +71,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     } else {
         ExitRecord::default()
     };
-    let row = |summary: telemetry::validator_status::ValidatorSummary| {
+    let row = |summary: diagnosis::validator_status::ValidatorSummary| {
         let exit = exits.remove(&summary.key).unwrap_or_default();
         let signers = exit.signers.iter().flat_map(|(epoch, shares)| {
             shares.iter().map(|share_index| Signer { share_index: *share_index, epoch: *epoch })

@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 
 use super::fronts;
 use super::rows::{self, Level, Row};
-use super::status::{Node, is_working};
+use super::status::Node;
 use crate::arguments::FleetFlags;
 use crate::command::cluster_files::runtime;
 use crate::fleet::Member;
@@ -74,7 +74,7 @@ fn may_stop(
     }
     // The trial may have taken minutes, so the cluster's margin is asked for after it.
     let (status, _) = runtime.block_on(node.ask()).map_err(unreachable)?;
-    if !is_working(&status) || !node.can_be_spared(&status) {
+    if !status.is_working() || !node.can_be_spared(&status) {
         return Err(left_alone(
             "This node does not work, or its cluster cannot spare it. See `phalanx fleet status`, and repeat this later.",
         ));
@@ -117,7 +117,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
     let (began, mut answered) = (Instant::now(), Instant::now());
     loop {
         match runtime.block_on(node.ask()) {
-            Ok((status, _)) if is_working(&status) => return Ok(()),
+            Ok((status, _)) if status.is_working() => return Ok(()),
             Ok(_) => answered = Instant::now(),
             Err(_) => {}
         }

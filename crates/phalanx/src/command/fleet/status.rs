@@ -6,11 +6,10 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use diagnosis::status::{self, Change, Finding, NodeStatus};
 use eth::Root;
 use serde::Deserialize;
 use store::{DataDirectory, cluster_files, names};
-use telemetry::node_status::{Change, Trouble};
-use telemetry::{NodeStatus, starting};
 
 use super::rows::{self, Cause, Level, Row};
 use crate::arguments::{FleetChoice, FleetFlags};
@@ -35,7 +34,7 @@ struct LockHead {
 
 #[derive(Clone, Copy, Deserialize)]
 struct DefinitionHead {
-    threshold: u64,
+    threshold: usize,
 }
 
 /// A node that can be asked.
@@ -101,10 +100,10 @@ impl Node {
     /// The node's status, if the node that answers has this directory's lock. The JSON is as it came.
     pub(super) async fn ask(self) -> Answer {
         let asked = async {
-            match telemetry::fetch_status(self.address).await {
+            match setup::monitoring::fetch_status(self.address).await {
                 Ok(json) => Ok(json),
-                Err(telemetry::Error::Waiting { .. }) => {
-                    Err(match starting::fetch_title(self.address).await {
+                Err(setup::monitoring::Error::Waiting { .. }) => {
+                    Err(match setup::monitoring::fetch_title(self.address).await {
                         Some(title) => Row::new(Level::Wrong, title, Vec::new()),
                         None => Row::failed(
                             "Not ready",
@@ -123,7 +122,7 @@ impl Node {
         };
         let json = tokio::time::timeout(PATIENCE, asked).await.map_err(hangs)??;
         let status = NodeStatus::deserialize(&json).unwrap_or_default();
-        match status.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(self.lock.lock_hash)) {
+        match status.runs_lock(self.lock.lock_hash) {
             true => Ok((status, json)),
             false => Err(Row::failed(
                 "Another node",
@@ -136,10 +135,6 @@ impl Node {
     pub(super) fn can_be_spared(self, status: &NodeStatus) -> bool {
         status.verdict.margin.able > self.lock.cluster_definition.threshold
     }
-}
-
-pub(super) fn is_working(status: &NodeStatus) -> bool {
-    status.verdict.is_working.unwrap_or(status.ready.is_ready)
 }
 
 /// What a node has told, or why it has not.
@@ -189,20 +184,20 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
     if status.backup_due.is_some() {
         causes.push("A backup is due. Run `phalanx fleet backup`.".to_owned().into());
     }
-    let level = match verdict.level.as_str() {
-        _ if !is_working(status) => Level::Wrong,
-        "wrong" => Level::Wrong,
-        "good" if causes.is_empty() => Level::Good,
+    let level = match verdict.level {
+        _ if !status.is_working() => Level::Wrong,
+        status::Level::Wrong => Level::Wrong,
+        status::Level::Good if causes.is_empty() => Level::Good,
         _ => Level::Poor,
     };
-    let title = nicknames.apply(verdict.title.as_ref().unwrap_or(&status.ready.text));
+    let title = nicknames.apply(if verdict.title.is_empty() { &status.ready.text } else { &verdict.title });
     Row { level, text: terminal::one_line(&title), causes, details }
 }
 
-fn of_trouble(trouble: &Trouble, nicknames: &Nicknames) -> Cause {
+fn of_trouble(trouble: &Finding, nicknames: &Nicknames) -> Cause {
     let text = nicknames.apply(&format!("{}. {}", trouble.title, trouble.remedy));
-    // After the slash comes a position, which differs between clusters. The text names the same operator or beacon node.
-    let kind = trouble.key.split('/').next().unwrap_or_default();
+    // The position in a subject differs between clusters. The text names the same operator or beacon node.
+    let kind = trouble.key.name();
     Cause { meaning: format!("{kind}: {}", rows::without_counts(&text)), text }
 }
 

@@ -57,8 +57,8 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
                 "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
             );
         }
-        let status: telemetry::NodeStatus = runtime()?
-            .block_on(telemetry::fetch_status(arguments.running.monitoring_address))
+        let status: diagnosis::NodeStatus = runtime()?
+            .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))
             .unwrap_or_default();
         let unknown = "The node does not tell whether the other operators have backups. Check that it runs.";
         eprintln!("{}\n", terminal::one_line(status.former_shares.as_deref().unwrap_or(unknown)));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, bail, ensure};
-use telemetry::validator_status::Stage;
+use diagnosis::validator_status::Stage;
 
 use super::relays;
 

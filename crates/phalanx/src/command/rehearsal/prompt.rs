@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use diagnosis::NodeStatus;
+use diagnosis::validator_status::Stage;
 use mockchain::Verdict;
-use telemetry::NodeStatus;
-use telemetry::validator_status::Stage;
 
 use super::line::Line;
 use super::others::{self, Others};
@@ -76,7 +76,7 @@ impl Prompt {
             let mut all_work = true;
             for position in 0..OPERATORS {
                 let status = prompt.status(position)?;
-                all_work &= status.is_some_and(|status| status.verdict.margin.able == OPERATORS as u64);
+                all_work &= status.is_some_and(|status| status.verdict.margin.able == OPERATORS);
             }
             Ok(all_work || began.elapsed() > WARM_UP)
         })
@@ -227,7 +227,7 @@ impl Prompt {
         if machine.node.as_mut().is_none_or(|node| node.ended().is_some()) {
             bail!("a node has not started. Its log ends with: {}", machine::last_lines(&machine.log(), 1));
         }
-        Ok(self.scene.runtime.block_on(telemetry::fetch_status(machine.monitoring)).ok())
+        Ok(self.scene.runtime.block_on(setup::monitoring::fetch_status(machine.monitoring)).ok())
     }
 
     /// Plays the others until the condition holds. Returns `false` if a signal came first.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use cluster::{shown_address, words};
 use devnet::pace::Pace;
+use diagnosis::validator_status::Stage;
 use eth::{Epoch, Spec};
 use mockchain::{Departure, Duty, EpochTally, FeeRecipient, Miss, Verdict};
-use telemetry::validator_status::Stage;
 
 use super::scene::OWNER;
 use crate::arguments::REHEARSAL_ADDRESS;

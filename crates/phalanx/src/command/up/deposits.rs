@@ -55,7 +55,8 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
     loop {
         std::thread::sleep(std::mem::replace(&mut pause, PAUSE));
         // The node does not answer while it waits for its beacon node, and says so in its log.
-        let Ok(view) = runtime.block_on(ClusterView::fetch(monitoring)) else { continue };
+        let Ok(status) = runtime.block_on(setup::monitoring::fetch_status(monitoring)) else { continue };
+        let Some(view) = ClusterView::of(status) else { continue };
         let nodes = view.nodes(&lock);
         let running_for = running_since.get_or_insert_with(Instant::now).elapsed();
         if view.switching().is_some() || (!nodes.iter().all(|node| node.counts()) && running_for < PATIENCE) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use cluster::words::{count, eth};
 use cluster::{Lock, shown_address};
+use diagnosis::validator_status::{CredentialKind, Stage, ValidatorSummary};
 use eth::Address;
 use serde_json::json;
 use staking::chain_view::ChainView;
 use staking::validator_status::{Facts, summaries, sync_committee_warning};
 use store::{cluster_files, fees};
-use telemetry::validator_status::{CredentialKind, Stage, ValidatorSummary};
 
 use crate::arguments::ValidatorsList;
 use crate::command::cluster_files::runtime;

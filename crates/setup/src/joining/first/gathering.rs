@@ -51,7 +51,7 @@ impl First {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<AgreedDefinition, Error> {
-        let _vital = telemetry::panics::Vital::begin();
+        let _vital = net::Vital::begin();
         if !self.saved.is_agreed || self.stopped().is_some() {
             peers::require_free(&connection.listen)?;
             self.renew_expired()?;

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use cluster::GroupKey;
+use diagnosis::facts::Tally;
+use diagnosis::gloas::{Gap, Party};
+use diagnosis::samples::{healthy, restart, tally};
+use diagnosis::status::Change;
+use diagnosis::validator_status::CredentialKind;
+use diagnosis::{Facts, Readiness};
 use duty::Reason;
 use duty::beacon_nodes::Condition;
+use earnings::{Proposal, Summary};
 use eth::{Fork, Genesis, Preset, Slot, Spec, ValidatorIndex};
 
 use super::super::situation::Sources;
 use super::*;
-use crate::changes::ChangeView;
-use crate::gloas::{Gap, Party};
-use crate::status::Readiness;
-use crate::validator_status::CredentialKind;
-use crate::verdict::tests::{healthy, restart, tally};
-use crate::verdict::{Facts, Tally};
-use earnings::{Proposal, Summary};
 
 const START: u64 = 12_000;
 const NOTHING: [&str; 0] = [];
@@ -28,12 +28,9 @@ struct Node {
     blind_until: Slot,
     facts: Facts,
     peer_names: [String; 4],
-    free_bytes: Option<u64>,
-    changes: Vec<ChangeView>,
     earnings: Summary,
     validators: Vec<ValidatorSummary>,
     own_exits: BTreeSet<GroupKey>,
-    backup_due: Option<String>,
     messages: Vec<Message>,
 }
 
@@ -46,12 +43,9 @@ impl Node {
             blind_until: Slot(0),
             facts: healthy(4),
             peer_names: ["a", "b", "c", "d"].map(String::from),
-            free_bytes: None,
-            changes: Vec::new(),
             earnings: Summary::default(),
             validators: Vec::new(),
             own_exits: BTreeSet::new(),
-            backup_due: None,
             messages: Vec::new(),
         }
     }
@@ -73,9 +67,6 @@ impl Node {
                 slot: Slot(self.now / 12),
                 slots_since_start: (self.now - self.started) / 12,
                 blind_until: self.blind_until,
-                free_bytes: self.free_bytes,
-                backup_due: self.backup_due.clone(),
-                changes: &self.changes,
                 earnings: Some(&self.earnings),
                 fees: Vec::new(),
                 validators: &self.validators,
@@ -113,7 +104,7 @@ fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
     assert_eq!(node.run(24), ["Operator 2 (＠all) is not connected"]);
     assert_eq!(
         node.last_text(),
-        "3 of 4 nodes: one more failure stops the cluster.\nAsk operator 2 to check that its node runs and has a network.\nFrom me."
+        "3 of 4 nodes: one more failure stops the cluster.\nAsk operator 2 (＠all) to check that its node runs and has a network.\nFrom me."
     );
     assert_eq!(node.run(7_200), NOTHING);
     node.connect(&[2], true);
@@ -152,7 +143,7 @@ fn a_standstill_is_one_short_message_and_ends_only_when_the_restarted_nodes_sign
     let mut node = Node::new();
     with_stages(&mut node, &[Stage::Activating]);
     node.connect(&[2, 3], false);
-    let lost = |slot| Tally { reason: Some(Reason::Undecided.code()), is_in_outage: true, ..tally(slot, 0) };
+    let lost = |slot| Tally { reason: Some(Reason::Undecided), is_in_outage: true, ..tally(slot, 0) };
     node.facts.attestations = vec![lost(1_006), lost(1_005)];
     node.run(30);
     assert_eq!(
@@ -309,7 +300,7 @@ fn one_lost_vote_is_no_alert_and_two_are() {
 }
 
 fn missed_block() -> Tally {
-    Tally { reason: Some(Reason::PartialsMissing.code()), ..tally(1_000, 0) }
+    Tally { reason: Some(Reason::PartialsMissing), ..tally(1_000, 0) }
 }
 
 #[test]
@@ -349,7 +340,7 @@ fn a_block_is_told_once_with_its_reason_or_its_reward() {
 fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
     let mut node = Node::new();
     let mut with = |megabytes: u64| {
-        node.free_bytes = Some(megabytes * 1_000_000);
+        node.facts.free_bytes = Some(megabytes * 1_000_000);
         node.run(60).concat()
     };
     assert_eq!(
@@ -367,7 +358,8 @@ fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
 #[test]
 fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_acted() {
     let mut node = Node::new();
-    node.changes.push(ChangeView {
+    node.facts.changes.push(Change {
+        kind: Default::default(),
         id: "a".to_owned(),
         title: "exit\n@here".to_owned(),
         author: "operator 1".to_owned(),
@@ -379,11 +371,11 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
         expires_s: 0,
     });
     assert_eq!(node.run(600), ["A change waits for your approval: exit ＠here"]);
-    assert!(node.last_text().contains("`phalanx approve`"));
-    node.changes[0].waits_for_me = false;
-    node.backup_due = Some("Make one.".to_owned());
+    assert!(node.last_text().contains("`phalanx approve "));
+    node.facts.changes[0].waits_for_me = false;
+    node.facts.backup_need = Some(diagnosis::facts::BackupNeed::NoBackup);
     assert_eq!(node.run(4_000), ["A backup is due"]);
-    node.backup_due = None;
+    node.facts.backup_need = None;
     assert_eq!(node.run(600), NOTHING);
     assert!(node.scheduler.memory().troubles.is_empty());
 }
@@ -457,7 +449,13 @@ fn the_alert_for_gloas_comes_once_for_each_party_and_ends_with_the_last_gap() {
     let mut node = Node::new();
     node.facts.gloas_begins = Some(0);
     for (party, messages) in [(Party::Builder, 1), (Party::RemoteSigner, 1), (Party::Builder, 0)] {
-        node.facts.gloas_gaps = vec![Gap::unmet(party, "Mend it.")];
+        let name = "one".to_owned();
+        let gap = if party == Party::Builder {
+            Gap::BuildersNeverWin(vec![name], 9)
+        } else {
+            Gap::SignerRefuses(name, vec!["bids"])
+        };
+        node.facts.gloas_gaps = vec![gap];
         assert_eq!(node.run(60).len(), messages, "{party:?}");
     }
     let stored = serde_json::json!(node.scheduler.memory());

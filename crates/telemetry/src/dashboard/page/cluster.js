@@ -6,7 +6,7 @@ import {
 
 const NODE_LEVELS = { able: "good", starting: "open" };
 
-export function showVerdict({ level, state: doing, title, facts = [], advice = [], margin, nodes, troubles = [] }) {
+export function showVerdict({ level, state: doing, title, facts = [], margin, nodes, troubles = [], tasks = [] }) {
   // A wait that ends by itself is no warning.
   const isCalm = level === "poor" && troubles.length === 0 && (doing !== "working" || margin.starting > 0);
   const shown = isCalm ? "open" : level;
@@ -15,8 +15,10 @@ export function showVerdict({ level, state: doing, title, facts = [], advice = [
   fill("sign", sign(shown));
   fill("verdict", title);
   fill("facts", facts.filter((fact) => fact !== margin?.text).map((fact) => make("li", sentence(fact))));
-  fill("advice", advice.map((line) => make("p", sentence(line))),
-    isCalm && advice.length === 0 && !status.backup_due && !status.changes.some((it) => it.waits_for_me) && make("p", "Nothing to do."));
+  // Approvals and the backup have their own panel.
+  const findings = [...troubles, ...tasks.filter((task) => task.key === "deposit")].filter((finding) => !finding.is_symptom);
+  const advice = (finding) => make("p", sentence(`${finding.cause} ${finding.consequence}`), " ", make("strong", sentence(finding.step)));
+  fill("advice", findings.map(advice), isCalm && tasks.length === 0 && make("p", "Nothing to do."));
   if (!margin) return fill("margin");
   const shield = (node, position) => {
     const itsLevel = NODE_LEVELS[node.state] ?? "wrong";

@@ -11,11 +11,11 @@ use devnet::run::files::{self, FEE_RECIPIENT, Files};
 use devnet::run::nodes::Nodes;
 use devnet::run::readiness;
 use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
+use diagnosis::Readiness;
 use duty::DutyKind;
 use eth::{Preset, Slot, Spec, ValidatorIndex};
 use mockchain::{Chain, ChainConfig, Clock, Scenario};
 use qbft::PeerIndex;
-use telemetry::status::Readiness;
 use tokio::time::timeout;
 use wire::charon::Codec;
 

@@ -22,7 +22,7 @@ impl Threads {
     /// The process is gone, or its threads have other names.
     pub(crate) fn of(keeper: u32) -> Result<Threads, Error> {
         // A node that is not confined runs in its keeper's process.
-        let process = telemetry::usage::with_children(keeper).pop().unwrap_or(keeper);
+        let process = store::usage::with_children(keeper).pop().unwrap_or(keeper);
         Ok(Threads { process, is_confined: process != keeper, ledger: Threads::find(keeper, "ledger")? })
     }
 

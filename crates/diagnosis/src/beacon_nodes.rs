@@ -1,0 +1,206 @@
+//! The cluster's beacon nodes in words. The log, `status`, `check`, `replay` and the dashboard all take their sentences from here.
+
+use std::collections::BTreeSet;
+
+use duty::beacon_nodes::{
+    BeaconReport, Checkpoints, ClientRisk, Clients, Condition, EndpointReport, Harm, Layer, Overview, Role,
+    Side,
+};
+use eth::Checkpoint;
+use qbft::PeerIndex;
+
+use crate::words::listed;
+
+pub(crate) const NO_HARM: &str = "No bug in one client can stop this cluster or bind it to a wrong fork.";
+pub(crate) const NO_WRONG_FORK: &str = "No bug in one client can bind this cluster to a wrong fork.";
+
+/// What a split asks of an operator.
+pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before you change anything.";
+
+const SECOND_BEACON_NODE: &str = "A further beacon node helps only if it changes its node's judgement: a fallback outvotes no main \
+                                  beacon node, and of two main ones the first wins a tie.";
+
+const NEEDS_EVERY_NODE: &str = "The cluster needs every node, so only three main beacon nodes with different clients at each node prevent that.";
+
+/// A beacon node's clients, as in `Lighthouse + Geth`.
+pub fn clients(clients: Clients) -> String {
+    match (clients.consensus, clients.execution) {
+        (Some(consensus), Some(execution)) => format!("{consensus} + {execution}"),
+        (Some(consensus), None) => format!("{consensus} + unknown"),
+        (None, Some(execution)) => format!("unknown + {execution}"),
+        (None, None) => "unknown clients".to_owned(),
+    }
+}
+
+/// A condition in a few words.
+pub const fn condition(condition: Condition) -> &'static str {
+    match condition {
+        Condition::Healthy => "healthy",
+        Condition::Idle => "not needed now",
+        Condition::Syncing => "syncing",
+        Condition::Behind => "behind the chain",
+        Condition::Unreliable => "without attestation data",
+        Condition::NoExecution => "without a working execution client",
+        Condition::OtherFork => "on another fork",
+        Condition::Down => "down",
+    }
+}
+
+/// What to do about a condition. `None` if nothing is wrong.
+pub const fn remedy(condition: Condition) -> Option<&'static str> {
+    Some(match condition {
+        Condition::Healthy | Condition::Idle => return None,
+        Condition::Syncing => "Wait until it has synced.",
+        Condition::Behind => "Check its execution client and its peers, even if it calls itself synced.",
+        Condition::Unreliable => "Check its log and its load.",
+        Condition::NoExecution => "Check that its execution client runs and is synced.",
+        Condition::OtherFork => SPLIT_ADVICE,
+        Condition::Down => "Check that it runs and can be reached.",
+    })
+}
+
+/// A beacon node of some operator: its clients, and its role and condition unless it is a healthy main one.
+pub fn endpoint(endpoint: &EndpointReport) -> String {
+    let role = (endpoint.role != Role::Main).then(|| endpoint.role.name());
+    let trouble = remedy(endpoint.condition).map(|_| condition(endpoint.condition));
+    let notes: Vec<&str> = role.into_iter().chain(trouble).collect();
+    let clients = clients(endpoint.clients);
+    if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }
+}
+
+/// Source and target in words.
+pub fn checkpoints(Checkpoints { source, target }: Checkpoints) -> String {
+    source_and_target((source, target))
+}
+
+/// Source and target, each with its epoch and the beginning of its root.
+pub fn source_and_target((source, target): (Checkpoint, Checkpoint)) -> String {
+    let short = |one: Checkpoint| format!("epoch {} (0x{})", one.epoch, const_hex::encode(&one.root.0[..4]));
+    format!("source {} and target {}", short(source), short(target))
+}
+
+/// What a bug in one client can do to the cluster, who should change what, and what is not known. The worst comes first.
+pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
+    let Overview { exposure, reports, .. } = overview;
+    let names = |nodes: &[PeerIndex]| listed(nodes.iter().map(|node| name(*node)));
+    let mut lines = Vec::new();
+    if exposure.lacks_second_client {
+        let has_rule = |node: &PeerIndex| report_of(overview, *node).is_some_and(|report| report.two_clients);
+        let nodes: Vec<PeerIndex> =
+            (0..=u8::MAX).take(reports.len()).map(PeerIndex).filter(has_rule).collect();
+        lines.push(format!(
+            "The two-client rule keeps {} from voting for any attestation, because the cluster is not known to have two consensus \
+             clients and two execution clients. Add a beacon node with other clients, or remove --two-client-rule.",
+            names(&nodes)
+        ));
+    }
+    let mut is_change_advised = false;
+    for risk in &exposure.risks {
+        let (layer, client) = (layer_name(risk.layer), risk.client);
+        let such_as = risk.instead.map(|client| format!(", such as {client}")).unwrap_or_default();
+        // If all who depend on the client would have to change, the harm would only move to the next client.
+        let advice = match (risk.advised == risk.nodes, layer_without_second_client(risk, reports)) {
+            (true, Some(lacking)) => format!(
+                "The two-client rule would then find no second {} client, so some operator should add one{}.",
+                layer_name(lacking),
+                if lacking == risk.layer { such_as.as_str() } else { "" }
+            ),
+            (true, None) => NEEDS_EVERY_NODE.to_owned(),
+            (false, _) => {
+                is_change_advised = true;
+                format!(
+                    "To prevent that, {} should change to another {layer} client{such_as}.",
+                    names(&risk.advised)
+                )
+            }
+        };
+        let harm = match (risk.harm, names(&risk.nodes)) {
+            (Harm::WrongFork, nodes) => {
+                format!("bind this cluster to a wrong fork, because it would mislead {nodes}")
+            }
+            (_, nodes) if nodes.is_empty() => "stop this cluster".to_owned(),
+            (_, nodes) => format!("stop this cluster, because it would affect {nodes}"),
+        };
+        lines.push(format!("A bug in the {layer} client {client} can {harm}. {advice}"));
+    }
+    lines.extend(is_change_advised.then(|| SECOND_BEACON_NODE.to_owned()));
+    let conclusion = match (exposure.harm(), exposure.unknown.is_empty()) {
+        (Harm::Nothing, true) => Some(NO_HARM),
+        (Harm::Nothing, false) => Some("What a bug in one client can do to this cluster is not known."),
+        (Harm::Stop, true) => Some(NO_WRONG_FORK),
+        (Harm::Stop, false) => {
+            Some("Whether a bug in one client can bind this cluster to a wrong fork is not known.")
+        }
+        (Harm::WrongFork, _) => None,
+    };
+    lines.extend(conclusion.map(str::to_owned));
+    let (unnamed, silent): (Vec<PeerIndex>, Vec<PeerIndex>) =
+        exposure.unknown.iter().partition(|node| report_of(overview, **node).is_some());
+    if !unnamed.is_empty() {
+        lines.push(format!(
+            "Not all clients of {} are known. Name them there with --beacon-node-clients.",
+            names(&unnamed)
+        ));
+    }
+    if !silent.is_empty() {
+        lines.push(format!(
+            "No report of beacon nodes has come from {}. A node that is connected and sends none needs an upgrade.",
+            names(&silent)
+        ));
+    }
+    lines
+}
+
+/// The layer in which the two-client rule, if a node has it, finds no two clients among the beacon nodes that the bug spares.
+fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
+    let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
+    let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));
+    let lacks = |layer: &Layer| {
+        spared.clone().filter_map(|clients| clients.of(*layer)).collect::<BTreeSet<_>>().len() < 2
+    };
+    let has_rule = reports.iter().flatten().any(|report| report.two_clients);
+    [risk.layer, Layer::Consensus, Layer::Execution].into_iter().find(lacks).filter(|_| has_rule)
+}
+
+/// Who is on which side of the split. Empty if there is none.
+pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
+    if overview.split.is_empty() {
+        return Vec::new();
+    }
+    let side = |(side, number): (&Side, usize)| {
+        let mut endpoints = Vec::from_iter(side.endpoints.iter().map(|(node, id)| {
+            let endpoint =
+                report_of(overview, *node).and_then(|report| report.endpoints.get(usize::from(id.0)));
+            format!("{} ({})", name(*node), clients(endpoint.map(|one| one.clients).unwrap_or_default()))
+        }));
+        endpoints.dedup();
+        let endpoints = listed(endpoints.into_iter());
+        let seen = match endpoints.is_empty() {
+            true => ", at beacon nodes that are behind or failing, so it may only lack the latest blocks"
+                .to_owned(),
+            false => format!(", at beacon nodes of {endpoints}"),
+        };
+        let nodes = listed(side.nodes.iter().map(|node| name(*node)));
+        let nodes = if nodes.is_empty() { "no operator" } else { &nodes };
+        format!("Side {number} has {}{seen}. It is followed by {nodes}.", checkpoints(side.checkpoints))
+    };
+    let mut lines =
+        vec!["The cluster's beacon nodes have split: they do not agree on source and target.".to_owned()];
+    lines.extend(overview.split.iter().zip(1..).map(side));
+    lines.push(SPLIT_ADVICE.to_owned());
+    lines
+}
+
+const fn layer_name(layer: Layer) -> &'static str {
+    match layer {
+        Layer::Consensus => "consensus",
+        Layer::Execution => "execution",
+    }
+}
+
+fn report_of(overview: &Overview, node: PeerIndex) -> Option<&BeaconReport> {
+    overview.reports.get(usize::from(node.0))?.as_ref()
+}
+
+#[cfg(test)]
+mod tests;

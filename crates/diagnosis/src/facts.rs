@@ -1,0 +1,260 @@
+//! What the diagnosis follows from, at one moment. Facts hold numbers, states and names. The sentences are in the findings.
+
+mod builders;
+mod money;
+mod stages;
+mod ways;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use change::BackupNeed;
+use change::lifecycle::PeerLock;
+use cluster::{GroupKey, OperatorName};
+use duty::beacon_nodes::Condition;
+use duty::{DutyKind, Reason, StartCheck};
+use eth::{Difference, Epoch, Slot, ValidatorIndex};
+use qbft::PeerIndex;
+
+pub use self::builders::{BuilderStatus, LostBids};
+pub use self::money::{EpochRewards, FeeLoss, LostFee};
+pub use self::stages::Stages;
+pub use self::ways::{Move, Way, Ways};
+use crate::gloas::{Gap, GapKinds};
+use crate::history::Stall;
+use crate::readiness::Readiness;
+use crate::risk::{Lapse, Risk};
+use crate::shares::{SharesFacts, SharesNotice};
+use crate::status::Change;
+
+/// A node and its cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The moment, in Unix seconds.
+    pub now: u64,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// This node's position among the operators.
+    pub me: usize,
+    /// How many nodes a signature needs.
+    pub needed: usize,
+    /// All nodes, in the operators' order.
+    pub nodes: Vec<NodeFacts>,
+    /// The weak points of this node's connections.
+    pub ways: Ways,
+    /// Whether a quorum has only just come back, so that peers may still report what its lack did to them.
+    pub is_quorum_new: bool,
+
+    /// Whether this node is ready.
+    pub readiness: Readiness,
+    /// The details of that readiness, if it has any.
+    pub obstacle: Option<Obstacle>,
+    /// Why the node is not ready, if that belongs to its start.
+    pub wait: Option<Wait>,
+    /// The state of the key shares.
+    pub shares: SharesFacts,
+    /// The lasting risks.
+    pub risks: BTreeSet<Risk>,
+    /// The room on the ledger's disk.
+    pub free_bytes: Option<u64>,
+    /// Why a backup is due.
+    pub backup_need: Option<BackupNeed>,
+    /// The suggested changes, the oldest first.
+    pub changes: Vec<Change>,
+
+    /// This node's beacon nodes by their names without secrets.
+    pub beacon_nodes: Vec<(String, Condition)>,
+    /// What they fail to do, with their answers.
+    pub lapses: BTreeMap<Lapse, String>,
+    /// Whether the cluster's beacon nodes disagree about source and target.
+    pub is_split: bool,
+    /// Which of this node's beacon nodes schedule other forks than it follows.
+    pub fork_dissent: Option<ForkDissent>,
+    /// For how many epochs the chain has finalized nothing, at least. Two are usual.
+    pub epochs_without_finality: u64,
+
+    /// When Gloas begins or has begun, in Unix seconds. `None` until the beacon nodes schedule that fork.
+    pub gloas_begins: Option<u64>,
+    /// What this node's parties lack for Gloas.
+    pub gloas_gaps: Vec<Gap>,
+    /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.
+    pub are_builders_unlisted: bool,
+    /// Why the latest block lacked builders' bids, if that block is of the last epochs.
+    pub lost_bids: Option<LostBids>,
+
+    /// How many validators the lock has.
+    pub validators: usize,
+    /// How many of them have duties, and are not slashed.
+    pub active: usize,
+    /// How many are slashed.
+    pub slashed: usize,
+    /// How many of these slashings the operator has acknowledged.
+    pub acknowledged: usize,
+    /// Where the validators stand. Empty until a beacon node has told that.
+    pub stages: Stages,
+    /// How many exits the operators have signed for different epochs.
+    pub split_exits: usize,
+    /// How many complete exits the beacon nodes refuse.
+    pub refused_exits: usize,
+
+    /// The attestations of the last epochs that are over, by slot, the latest first.
+    pub attestations: Vec<Tally>,
+    /// The same for blocks.
+    pub blocks: Vec<Tally>,
+    /// The same for all other kinds of duties.
+    pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
+    /// What the chain has paid for the recent epochs through which this node has run, the oldest first.
+    pub rewards: Vec<EpochRewards>,
+    /// The latest block of the last epochs that has lost fees.
+    pub lost_fee: Option<LostFee>,
+}
+
+impl Facts {
+    /// The duties of a kind that are over, the latest first.
+    pub(crate) fn tallies(&self, kind: DutyKind) -> &[Tally] {
+        match kind {
+            DutyKind::Attester => &self.attestations,
+            DutyKind::Proposer => &self.blocks,
+            _ => self.other_duties.get(&kind).map_or(&[], Vec::as_slice),
+        }
+    }
+
+    /// The operator at this position, with its nickname.
+    pub fn operator(&self, position: usize) -> String {
+        match self.nodes.get(position) {
+            Some(node) => node.operator.clone(),
+            None => OperatorName::at(position).to_string(),
+        }
+    }
+
+    /// The operators of the nodes to which this applies, if there are any.
+    pub(crate) fn operators(&self, applies: impl Fn(&NodeFacts) -> bool) -> Option<String> {
+        let names = crate::words::listed(
+            self.nodes.iter().filter(|node| applies(node)).map(|node| node.operator.clone()),
+        );
+        if names.is_empty() { None } else { Some(names) }
+    }
+
+    pub(crate) fn shares_notice(&self) -> Option<SharesNotice> {
+        self.shares.notice(self.epoch, |peer| self.operator(peer.0.into()))
+    }
+}
+
+/// What exactly keeps a node from being ready.
+#[derive(Clone, Debug)]
+pub enum Obstacle {
+    /// None of its keystores opens.
+    KeystoresLocked,
+    /// These slashed validators hold the brake.
+    Brake(Vec<ValidatorIndex>),
+    /// Its ledger is not trusted yet.
+    RollbackCheck(StartCheck),
+    /// It was restored. The peers are those that have not confirmed its key shares, if the operator has to answer for them.
+    RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
+    /// These signers do not sign for these validators.
+    Unsigned(BTreeMap<String, Vec<GroupKey>>),
+}
+
+/// The beacon nodes that schedule other forks than the node follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForkDissent {
+    /// Their names, each with the first value that differs.
+    pub differing: Vec<(String, Difference)>,
+    /// The names of those that agree with the node.
+    pub agreeing: Vec<String>,
+}
+
+/// How far a starting node has decrypted its keystores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenedKeystores {
+    /// The validators whose key shares can sign.
+    pub ready: usize,
+    /// The validators of the cluster.
+    pub all: usize,
+}
+
+/// What a node waits for after its start. It ends by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// The rollback check, with the Unix time from which the node attests if that is known yet.
+    Ledger(Option<u64>),
+    /// The doppelganger check of split keys.
+    OtherClient,
+    /// The same check of a restored node.
+    RestoredShares,
+    /// The new key shares of a restored node, which a peer keeps for it.
+    NewShares,
+    /// The decryption of its keystores.
+    Keystores(OpenedKeystores),
+}
+
+/// How long a node has run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Age {
+    /// It may not have heard from its peers yet.
+    Connecting,
+    /// It may not attest yet.
+    Waiting,
+    /// Its start explains nothing any more, or is unknown.
+    #[default]
+    Settled,
+}
+
+/// One node of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct NodeFacts {
+    /// Its operator, with the nickname.
+    pub operator: String,
+    /// How long it has run.
+    pub age: Age,
+    /// Whether it has told this process who it is.
+    pub has_reported: bool,
+    /// Whether this node has a connection to it.
+    pub is_connected: bool,
+    /// Whether it has stopped answering pings.
+    pub is_silent: bool,
+    /// Whether its lock differs from this node's, and no switch explains that. With other key shares it is not connected either.
+    pub has_other_lock: bool,
+    /// How many nodes it reaches only through this one, by its own word.
+    pub reached_through_me: usize,
+    /// Whether it has reported that it cannot do its duties.
+    pub says_unable: bool,
+    /// The epoch of the last fork in the schedule that it follows, if it has told that.
+    pub last_fork_epoch: Option<Epoch>,
+    /// Whether it asks or trusts other builders than this node.
+    pub has_other_builders: bool,
+    /// Whether it is one of so many nodes without `builder-api` that the others cannot sign builders' blocks.
+    pub blocks_builders: bool,
+    /// Whether it has the two-client rule, and the cluster lacks a second client.
+    pub lacks_second_client: bool,
+    /// Whether it says that it runs Charon.
+    pub runs_charon: bool,
+    /// The gaps that it reports as a peer.
+    pub gloas_gaps: GapKinds,
+    /// Whether the schedule that it reports as a peer ends before Gloas.
+    pub lacks_gloas: bool,
+    /// The condition of its best beacon node, if it has reported one.
+    pub beacon_node: Option<Condition>,
+    /// Whether it has signed, for the slots in which others have attested while it was linked to this node, the latest first.
+    pub signed: Vec<(Slot, bool)>,
+}
+
+/// The signatures of one duty.
+#[derive(Clone, Debug, Default)]
+pub struct Tally {
+    /// Its slot.
+    pub slot: Slot,
+    /// How many were published, without those that the chain lacks.
+    pub succeeded: usize,
+    /// How many were due.
+    pub expected: usize,
+    /// A reason why some were missed, once the engine has named one.
+    pub reason: Option<Reason>,
+    /// How far the duty has come.
+    pub stall: Stall,
+    /// Whether all were published, and the blocks that should include them have not been read yet.
+    pub is_awaited: bool,
+    /// Whether some were published, and the chain lacks them.
+    pub is_left_out: bool,
+    /// Whether too few nodes were connected in its slot.
+    pub is_in_outage: bool,
+}

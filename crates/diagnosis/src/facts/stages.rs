@@ -1,0 +1,58 @@
+//! Where the validators stand, in the words of [`Stage`].
+
+use std::collections::BTreeMap;
+
+use cluster::words::{count, duration};
+
+use crate::validator_status::{NextStage, Stage, ValidatorSummary};
+
+/// How many validators are in each stage, and the next step of the one that takes it first.
+#[derive(Clone, Debug, Default)]
+pub struct Stages(BTreeMap<Stage, (usize, Option<NextStage>)>);
+
+impl Stages {
+    pub(crate) fn of(validators: &[ValidatorSummary]) -> Stages {
+        validators.iter().map(|validator| (validator.stage, validator.next)).collect()
+    }
+
+    pub(crate) fn has(&self, wanted: [Stage; 2]) -> bool {
+        wanted.iter().any(|stage| self.0.contains_key(stage))
+    }
+
+    /// A line for each stage, with the active validators first. `now` is in Unix seconds.
+    pub(crate) fn lines(&self, now: u64) -> Vec<String> {
+        let all = count(self.0.values().map(|(number, _)| number).sum::<usize>(), "validator");
+        let line = |(stage, (number, next)): (&Stage, &(usize, Option<NextStage>))| {
+            let (verb, who) = if *number == 1 { ("is", "and") } else { ("are", "and the first") };
+            let next = next.map(|next| format!(", {who} will be {}{}", next.stage.name(), when(next, now)));
+            match stage {
+                Stage::Unknown => format!("The stage of {number} of {all} is unknown"),
+                _ => format!("{number} of {all} {verb} {}{}", stage.name(), next.unwrap_or_default()),
+            }
+        };
+        let mut stages = Vec::from_iter(&self.0);
+        stages.sort_by_key(|(stage, _)| **stage != Stage::Active);
+        stages.into_iter().map(line).collect()
+    }
+}
+
+impl FromIterator<(Stage, Option<NextStage>)> for Stages {
+    fn from_iter<T: IntoIterator<Item = (Stage, Option<NextStage>)>>(validators: T) -> Stages {
+        let mut stages = Stages::default();
+        for (stage, next) in validators {
+            let (number, first) = stages.0.entry(stage).or_default();
+            *number += 1;
+            *first = first.iter().copied().chain(next).min_by_key(|next| next.time.unwrap_or(u64::MAX));
+        }
+        stages
+    }
+}
+
+fn when(next: NextStage, now: u64) -> String {
+    match next.time.map(|time| time.saturating_sub(now)) {
+        None => " at a time that is not known".to_owned(),
+        Some(0) => " soon".to_owned(),
+        Some(left) if next.is_fixed => format!(" in {}", duration(left)),
+        Some(left) => format!(" in about {}", duration(left)),
+    }
+}

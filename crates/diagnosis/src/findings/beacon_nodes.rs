@@ -1,0 +1,145 @@
+//! What is wrong with the beacon nodes, or with the chain that they show.
+
+use std::collections::BTreeMap;
+
+use duty::beacon_nodes::Condition;
+use eth::{Difference, Epoch};
+
+use crate::beacon_nodes as words;
+use crate::facts::{Facts, ForkDissent};
+use crate::risk::Lapse;
+use crate::status::{Finding, Level, Subject};
+
+/// How much of a beacon node's answer a finding quotes.
+const ANSWER_CHARS: usize = 200;
+
+/// The inactivity leak begins when the finalized epoch is more than `MIN_EPOCHS_TO_INACTIVITY_PENALTY` behind the previous one.
+const LEAK_AFTER_EPOCHS: u64 = 5;
+
+/// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
+pub(super) fn split(facts: &Facts) -> Option<Finding> {
+    if !facts.is_split {
+        return None;
+    }
+    let consequence = "Attesting on the wrong side can cost a large part of the stake.";
+    Some(Finding::new(
+        Subject::Split,
+        Level::Wrong,
+        "The beacon nodes have split",
+        consequence,
+        words::SPLIT_ADVICE,
+    ))
+}
+
+pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
+    let operators = facts.operators(|node| node.lacks_second_client)?;
+    let title = format!("The two-client rule of {operators} finds no second client");
+    let consequence = "A node with that rule votes for no attestation.";
+    let step = "Add a beacon node with other clients to the cluster, or have --two-client-rule removed.";
+    Some(Finding::new(Subject::TwoClientRule, Level::Poor, &title, consequence, step))
+}
+
+pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let has_healthy = facts.beacon_nodes.iter().any(|(_, condition)| words::remedy(*condition).is_none());
+    let consequence = if has_healthy {
+        "This node depends on its other ones."
+    } else {
+        "The cluster cannot count on this node."
+    };
+    facts.beacon_nodes.iter().enumerate().filter_map(move |(position, (name, condition))| {
+        let title = format!("The beacon node {name} is {}", words::condition(*condition));
+        Some(Finding::new(
+            Subject::BeaconNode(position),
+            Level::Poor,
+            &title,
+            consequence,
+            words::remedy(*condition)?,
+        ))
+    })
+}
+
+pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
+    if facts.epochs_without_finality <= LEAK_AFTER_EPOCHS {
+        return None;
+    }
+    let consequence =
+        "Attestations earn nothing meanwhile, and a stop of the cluster costs more with every epoch.";
+    let step = "Keep all nodes running, and put off restarts and changes until the chain finalizes. See docs/operate/chain-trouble.md.";
+    let finding =
+        Finding::new(Subject::Finality, Level::Poor, "The chain does not finalize", consequence, step);
+    Some(finding.because(&format!(
+        "The chain has finalized nothing for at least {} epochs",
+        facts.epochs_without_finality
+    )))
+}
+
+/// The condition of a beacon node that is not healthy explains its lapses.
+pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let healthy = |position: usize| match facts.beacon_nodes.get(position) {
+        Some((name, Condition::Healthy)) => Some(name),
+        _ => None,
+    };
+    facts.lapses.iter().filter_map(move |(lapse, answer)| {
+        let (title, consequence, step) = match *lapse {
+            Lapse::Events(position) => (
+                format!("No events arrive from the beacon node {}", healthy(position)?),
+                "The node hears later of blocks, reorganisations and slashings.",
+                "Switch off the buffering of /eth/v1/events in any proxy before it.".to_owned(),
+            ),
+            Lapse::FeeRecipients(position) => (
+                format!("The beacon node {} does not take the fee recipients", healthy(position)?),
+                "The fees of a block that it builds would be lost.",
+                format!("Read its log ({answer:.ANSWER_CHARS$})."),
+            ),
+            Lapse::Registrations => {
+                (0..facts.beacon_nodes.len()).find_map(healthy)?;
+                (
+                    "No beacon node takes the builder registrations".to_owned(),
+                    "Builders may make no blocks for these validators.",
+                    format!("Check the beacon node's connection to its builder or MEV-boost, and the relays ({answer:.ANSWER_CHARS$})."),
+                )
+            }
+        };
+        Some(Finding::new(Subject::Lapse(*lapse), Level::Poor, &title, consequence, &step))
+    })
+}
+
+/// No node can tell which side is right: a beacon node may lack a new fork, or keep one that was withdrawn.
+pub(super) fn fork_schedule(facts: &Facts) -> Option<Finding> {
+    let mut sides: BTreeMap<Epoch, Vec<&str>> = BTreeMap::new();
+    for (position, node) in facts.nodes.iter().enumerate() {
+        if let Some(epoch) = node.last_fork_epoch
+            && (position == facts.me || node.is_connected)
+        {
+            sides.entry(epoch).or_default().push(&node.operator);
+        }
+    }
+    let mut causes = Vec::from_iter(facts.fork_dissent.as_ref().map(fork_dissent_text));
+    if sides.len() > 1 {
+        let sides: Vec<String> =
+            sides.iter().map(|(epoch, nodes)| format!("in epoch {epoch} for {}", nodes.join(", "))).collect();
+        causes.push(format!("The last scheduled fork is {}.", sides.join("; ")));
+    }
+    if causes.is_empty() {
+        return None;
+    }
+    let title = "The beacon nodes disagree about a fork";
+    let consequence = "A node on the wrong side does no duty from that fork on.";
+    let step = "Look up the network's present schedule, and update the beacon nodes that lack it.";
+    Some(
+        Finding::new(Subject::ForkSchedule, Level::Poor, title, consequence, step).because(&causes.join(" ")),
+    )
+}
+
+/// Both sides in whole sentences.
+pub fn fork_dissent_text(ForkDissent { differing, agreeing }: &ForkDissent) -> String {
+    let side = if agreeing.is_empty() {
+        "as it was told earlier".to_owned()
+    } else {
+        format!("with {}", agreeing.join(", "))
+    };
+    let sentence = |(name, Difference { key, known, told }): &(String, Difference)| {
+        format!("{key} is {told} at {name}, and this node follows {known}, {side}.")
+    };
+    differing.iter().map(sentence).collect::<Vec<_>>().join(" ")
+}

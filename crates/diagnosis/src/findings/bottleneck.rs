@@ -1,0 +1,42 @@
+//! Whether the failure of one node or relay would stop a cluster that has a node to spare.
+
+use crate::facts::{Facts, Way};
+use crate::nodes::Nodes;
+use crate::status::{Finding, Level, NodeState, Subject};
+
+pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    let able: Vec<usize> =
+        (0..nodes.all.len()).filter(|at| nodes.all[*at].state == NodeState::Able).collect();
+    let (key, title, who) = if carries_quorum(facts, &able) {
+        (
+            Subject::Relaying,
+            "The other nodes reach each other only through this one".to_owned(),
+            "Ask another operator to",
+        )
+    } else {
+        let name = match facts.ways.sole.values().find(|way| is_only_way_to_quorum(way, facts, &able))? {
+            Way::Peer(position) => facts.operator(*position),
+            Way::Relay(name) => format!("the relay {name}"),
+        };
+        (Subject::Relayed, format!("This node reaches a quorum only through {name}"), "For a second way,")
+    };
+    let step = format!(
+        "{who} forward the port for peers in the router. One more relay in everybody's --p2p-relays helps too."
+    );
+    Some(Finding::new(key, Level::Poor, &title, "One failure can stop the cluster.", &step))
+}
+
+/// Whether the other nodes would be enough without this one, but could not reach each other.
+fn carries_quorum(facts: &Facts, able: &[usize]) -> bool {
+    let others: Vec<usize> = able.iter().copied().filter(|position| *position != facts.me).collect();
+    let keeps_quorum =
+        |position: &&usize| others.len() >= facts.needed + facts.nodes[**position].reached_through_me;
+    others.len() >= facts.needed && others.iter().filter(keeps_quorum).count() < facts.needed
+}
+
+/// Whether enough nodes would be left after the failure of this peer or relay, but this node could not reach them.
+fn is_only_way_to_quorum(way: &Way, facts: &Facts, able: &[usize]) -> bool {
+    let left = able.iter().filter(|position| *way != Way::Peer(**position));
+    let reachable = left.clone().filter(|position| facts.ways.sole.get(position) != Some(way));
+    left.count() >= facts.needed && reachable.count() < facts.needed
+}

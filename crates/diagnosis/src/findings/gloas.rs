@@ -1,0 +1,93 @@
+//! What will cost a cluster money from the Gloas fork on, although it works before.
+
+use std::collections::BTreeSet;
+
+use cluster::utc_time;
+
+use crate::facts::Facts;
+use crate::gloas::{Gap, GapKinds, Grade, Party, builders_unlisted};
+use crate::status::{Finding, Level, Subject};
+use crate::words::Advice;
+
+/// One finding for each cause, from the day on which the beacon nodes schedule the fork.
+pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    let Some(begins) = facts.gloas_begins else { return Vec::new() };
+    let title = if facts.now < begins {
+        format!("The cluster can lose fees from the Gloas fork on, which begins at {}", utc_time(begins))
+    } else {
+        "The cluster can lose fees, now that Gloas has begun".to_owned()
+    };
+    let consequence = "Under Gloas that can cost blocks or their fees.";
+    let finding = |advice: &Advice| {
+        Finding::new(Subject::Gloas, Level::Poor, &title, consequence, &advice.step).because(&advice.cause)
+    };
+    causes(facts).iter().map(finding).collect()
+}
+
+fn causes(facts: &Facts) -> Vec<Advice> {
+    let mut causes: Vec<Advice> = facts.gloas_gaps.iter().map(Gap::advice).collect();
+    causes.extend(gaps_of_peers(facts));
+    if let Some(operators) = facts.operators(|node| node.lacks_gloas && node.is_connected) {
+        causes.push(Advice::new(
+            format!("the beacon nodes of {operators} have not scheduled Gloas for the same epoch"),
+            "ask there for an update of the beacon nodes",
+        ));
+    }
+    if facts.are_builders_unlisted {
+        causes.push(builders_unlisted());
+    }
+    if let Some(operators) = facts.operators(|node| node.has_other_builders && node.is_connected) {
+        causes.push(Advice::new(
+            format!("the builders of {operators} differ from this node's, and a builder is asked only if a threshold of nodes name it"),
+            "upgrade all nodes, and move any --builder-urls into one list with `phalanx suggest builders`",
+        ));
+    }
+    if let Some(operators) = facts.operators(|node| node.runs_charon) {
+        causes.push(Advice::new(
+            format!("the node of {operators} runs Charon, which cannot agree with Phalanx on a block that a beacon node has built itself"),
+            "let all operators run the same program",
+        ));
+    }
+    causes
+}
+
+/// Says which gaps the connected peers report.
+fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
+    let own = GapKinds::of(&facts.gloas_gaps);
+    let mut causes = Vec::new();
+    for (party, grade) in GapKinds::all() {
+        // All nodes ask the same builders, and this node's own finding has the details.
+        if party == Party::Builder && own.has(party, grade) {
+            continue;
+        }
+        let Some(operators) = facts.operators(|node| node.is_connected && node.gloas_gaps.has(party, grade))
+        else {
+            continue;
+        };
+        let name = party.name();
+        let cause = match grade {
+            Grade::Unmet => format!("the {name} of {operators} is not ready for Gloas"),
+            Grade::Unknown => format!("it is unknown whether the {name} of {operators} is ready for Gloas"),
+        };
+        causes.push(Advice::new(cause, "ask them to run `phalanx check`, which names the remedy"));
+    }
+    causes
+}
+
+/// Names each kind of gap in the cluster. A gap of this node has a second name, because it is news even if a peer had the same before.
+pub fn gap_names(facts: &Facts) -> BTreeSet<String> {
+    let own = GapKinds::of(&facts.gloas_gaps);
+    let mut names = BTreeSet::new();
+    for (party, grade) in GapKinds::all() {
+        let name = match grade {
+            Grade::Unmet => party.name().to_owned(),
+            Grade::Unknown => format!("untested {}", party.name()),
+        };
+        if own.has(party, grade) {
+            names.extend([format!("own {name}"), name]);
+        } else if facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(party, grade)) {
+            names.insert(name);
+        }
+    }
+    names
+}

@@ -1,0 +1,95 @@
+//! What stops this node, now or soon.
+
+use cluster::words::count;
+
+use crate::explanation::explain;
+use crate::facts::Facts;
+use crate::nodes::{Nodes, waits_for_peers};
+use crate::readiness::Readiness;
+use crate::shares::Urgency;
+use crate::status::{Finding, Level, Subject};
+use crate::words::capitalized;
+
+const OUT_OF_CLUSTER: &str = "The cluster cannot count on this node.";
+
+pub(super) fn brake(facts: &Facts) -> Option<Finding> {
+    if facts.readiness != Readiness::Brake {
+        return None;
+    }
+    let title = "A slashing has stopped this node's attestations and blocks";
+    let advice = explain(facts);
+    let consequence = "That costs a little, and protects the other validators' stake.";
+    Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, &advice.step).because(&advice.cause))
+}
+
+/// A slashing that the operator has acknowledged is only a fact among the stages.
+pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
+    if facts.slashed <= facts.acknowledged {
+        return None;
+    }
+    let title = format!("{} of {} slashed", facts.slashed, count(facts.validators, "validator"));
+    let step = "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.";
+    let finding =
+        Finding::new(Subject::Slashed, Level::Wrong, &title, "More validators may be slashed.", step);
+    Some(Finding { is_symptom: facts.readiness == Readiness::Brake, ..finding })
+}
+
+/// Once the key shares have ended, the node's readiness says the same.
+pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
+    let notice = facts.shares_notice()?;
+    let level = match notice.urgency {
+        Urgency::None => return None,
+        Urgency::Reminder => Level::Poor,
+        Urgency::Alarm => Level::Wrong,
+    };
+    let title = capitalized(&notice.advice.cause);
+    Some(Finding::new(
+        Subject::SharesEnd,
+        level,
+        &title,
+        "This node then signs nothing.",
+        &notice.advice.step,
+    ))
+}
+
+/// If more peers differ than may fail, the outdated lock may well be this node's.
+pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
+    let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
+    if others <= qbft::faults(facts.nodes.len()) {
+        return None;
+    }
+    let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
+    let consequence = "A node with an older lock lacks key shares, and hears no suggestions.";
+    let step = "Ask the peers which lock is newer. If theirs is, and you have no such lock from `phalanx edit`, stop this node and \
+                restore your latest backup. Delete no backup.";
+    Some(Finding::new(Subject::OwnLock, Level::Wrong, &title, consequence, step))
+}
+
+pub(super) fn not_ready(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    if facts.readiness.is_ready()
+        || waits_for_peers(facts.readiness, nodes.has_quorum)
+        || facts.wait.is_some()
+    {
+        return None;
+    }
+    let advice = explain(facts);
+    Some(
+        Finding::new(Subject::NotReady, Level::Wrong, "Not ready", OUT_OF_CLUSTER, &advice.step)
+            .because(&advice.cause),
+    )
+}
+
+pub(super) fn fork_ahead(facts: &Facts) -> Option<Finding> {
+    if facts.readiness != Readiness::ForkAhead {
+        return None;
+    }
+    let title = "The next fork needs a newer release";
+    let step = "Install a newer release before the fork begins. The log names the epoch.";
+    Some(Finding::new(
+        Subject::Fork,
+        Level::Poor,
+        title,
+        "From that fork on, this release misses every block.",
+        step,
+    ))
+}

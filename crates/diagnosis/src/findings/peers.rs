@@ -1,0 +1,93 @@
+//! Peers that fail, and a cluster that lacks too many nodes.
+
+use super::beacon_nodes::{two_client_rule, unhealthy};
+use super::own_node::not_ready;
+use crate::facts::Facts;
+use crate::nodes::{Nodes, in_words};
+use crate::status::{Finding, Level, NodeState, Subject};
+use crate::words::sentence;
+
+pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    if !nodes.are_too_few() {
+        return None;
+    }
+    let is_alone = nodes.reached == 1 && nodes.all.len() > 1;
+    let (title, consequence) = if !nodes.stands_still {
+        ("The cluster may stop at any moment", "The validators would then miss every duty.")
+    } else if is_alone {
+        ("This node is cut off, or the cluster stands still", "The validators may be missing every duty.")
+    } else {
+        (
+            "The cluster stands still",
+            "The validators miss every duty, and lose about as much as they would earn.",
+        )
+    };
+    let own = own_failure(facts, nodes);
+    let step = if let Some(moved) = facts.ways.moved {
+        moved.remedy(facts.me)
+    } else if let Some(own) = &own {
+        own.step.clone()
+    } else if is_alone {
+        "Check this node's network first, and then call the other operators.".to_owned()
+    } else {
+        "Call the operators of the failed nodes now. Never start a second copy of a node.".to_owned()
+    };
+    let causes: Vec<String> =
+        own.into_iter().chain(failed(facts, nodes)).map(|finding| finding.cause).collect();
+    // The failed nodes have findings and alerts of their own, so the remedy does not repeat them.
+    let finding = Finding::new(Subject::Standstill, Level::Wrong, title, consequence, &step);
+    Some(Finding { cause: sentence(&causes.join(" ")), ..finding })
+}
+
+/// The part of a standstill that this operator can mend without a call.
+fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    match nodes.all[facts.me].state {
+        NodeState::Unable | NodeState::BeaconNodeFailing => {
+            not_ready(facts, nodes).or_else(|| unhealthy(facts).next())
+        }
+        _ if facts.nodes[facts.me].lacks_second_client => two_client_rule(facts),
+        _ => None,
+    }
+}
+
+pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
+    let consequence = if nodes.are_too_few() {
+        "The cluster needs that node."
+    } else if nodes.able + nodes.starting == facts.needed {
+        "One more failure stops the cluster."
+    } else {
+        "The cluster survives one failure fewer."
+    };
+    // A standstill's own step is to call these operators, unless this node has failed too.
+    let is_symptom = nodes.are_too_few() && own_failure(facts, nodes).is_none();
+    let mut findings = Vec::new();
+    for (position, node) in nodes.all.iter().enumerate().filter(|(position, _)| *position != facts.me) {
+        let operator = &node.operator;
+        let step = match node.state {
+            NodeState::Able | NodeState::Starting | NodeState::Unknown => continue,
+            NodeState::Disconnected | NodeState::Silent => {
+                format!("Ask {operator} to check that its node runs and has a network.")
+            }
+            NodeState::OtherLock => format!(
+                "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
+                 `phalanx suggest replace-operator`."
+            ),
+            NodeState::Unable | NodeState::BeaconNodeFailing => {
+                format!("Ask {operator} to run `phalanx status`, which names the remedy.")
+            }
+            NodeState::NotSigning => {
+                format!("Ask {operator} to run `phalanx status`, and to check whatever signs for its node.")
+            }
+        };
+        let key = if node.state == NodeState::NotSigning {
+            Subject::PeerSigning(position)
+        } else {
+            Subject::Peer(position)
+        };
+        findings.push(Finding {
+            is_symptom,
+            ..Finding::new(key, Level::Poor, &in_words(node), consequence, &step)
+        });
+    }
+    findings
+}

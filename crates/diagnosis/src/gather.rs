@@ -1,0 +1,430 @@
+//! Turns what a node has observed over time into the facts of one moment.
+
+use std::collections::BTreeMap;
+
+use cluster::OperatorName;
+use duty::beacon_nodes::{Condition, Overview};
+use duty::{DutyKind, Reason, Time};
+use eth::{Epoch, Slot, Spec};
+use qbft::PeerIndex;
+
+use crate::exits;
+use crate::facts::{Age, EpochRewards, Facts, NodeFacts, Obstacle, Stages, Tally, Wait};
+use crate::history::{History, KINDS, Steps};
+use crate::identity::Identity;
+use crate::observations::Observations;
+use crate::readiness::Readiness;
+use crate::status::Outcome;
+
+/// For how many seconds after its start a node may still be connecting to its peers.
+const CONNECTING_S: u64 = 30;
+
+/// Within so many seconds after an outage, the peers have been asked again whether they can do their duties.
+const RECOVERY_S: u64 = 12;
+
+/// For how many epochs after its start a node may have to wait until it attests, with the one in which it started.
+const WAITING_EPOCHS: u64 = 3;
+
+/// Within so many slots the node has read the blocks that should include a vote.
+const INCLUSION_SLOTS: u64 = 5;
+
+/// For how many epochs a lost fee is a trouble: as long as a missed block.
+const FEE_EPOCHS: u64 = 3;
+
+/// The rewards of an epoch are known two epochs later, and count for two more.
+const REWARD_EPOCHS: u64 = 4;
+
+/// A node's observations, as they are read at one time.
+struct Moment<'a> {
+    observed: &'a Observations,
+    overview: &'a Overview,
+    me: usize,
+    now: Time,
+    spec: &'a Spec,
+}
+
+impl Facts {
+    /// The facts of the node at position `me`.
+    pub fn gather(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> Facts {
+        let overview = observed.beacon_overview.clone().unwrap_or_default();
+        let moment = Moment { observed, overview: &overview, me, now, spec };
+        let slot = moment.slot();
+        let epoch = moment.epoch();
+        let readiness = observed.readiness(now, spec);
+        let operators = operators(identity, me, observed);
+        let needed = identity.threshold.max(qbft::quorum(operators.len()));
+        let history = &observed.history;
+        let slashed = history.validators.iter().filter(|validator| validator.is_slashed);
+        let unslashed = history.validators.iter().filter(|validator| !validator.is_slashed);
+        let is_in_outage = |slot| observed.outages.covers(slot, spec);
+        let mut by_kind =
+            BTreeMap::from(KINDS.map(|kind| (kind, tallies(history, kind, slot, is_in_outage))));
+        let first_recent_slot = Slot(slot.0.saturating_sub(FEE_EPOCHS * spec.slots_per_epoch));
+        let conditions = overview.local.iter().map(|own| own.report.condition);
+        Facts {
+            now: unix_time(now, spec),
+            epoch,
+            me,
+            needed,
+            wait: moment.wait(readiness, operators.len(), needed),
+            nodes: (0..=u8::MAX)
+                .zip(operators)
+                .map(|(peer, operator)| moment.node(PeerIndex(peer), operator))
+                .collect(),
+            ways: observed.ways.clone(),
+            is_quorum_new: observed
+                .outages
+                .last_end()
+                .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
+            readiness,
+            obstacle: moment.obstacle(readiness),
+            shares: observed.shares.clone(),
+            risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
+            free_bytes: observed.free_bytes,
+            backup_need: observed.backup_need,
+            changes: observed.changes.clone(),
+            beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
+            lapses: observed.lapses.clone(),
+            is_split: !overview.split.is_empty(),
+            fork_dissent: observed.fork_dissent.clone(),
+            epochs_without_finality: moment.epochs_without_finality(),
+            gloas_begins: crate::gloas::begins(spec),
+            gloas_gaps: observed.gloas_gaps(),
+            are_builders_unlisted: observed.builders.are_unlisted,
+            lost_bids: observed.builders.lost_bids_since(first_recent_slot),
+            validators: identity.validators,
+            active: unslashed
+                .filter(|validator| validator.is_active || validator.has_activated(epoch))
+                .count(),
+            slashed: slashed.clone().count(),
+            acknowledged: slashed.filter(|validator| history.acknowledged.contains(&validator.index)).count(),
+            stages: Stages::of(&observed.validators),
+            split_exits: observed
+                .exits
+                .count(|exit| exit.outcome.is_none() && exit.is_split(identity.threshold as u64)),
+            refused_exits: observed.exits.count(|exit| exit.outcome == Some(exits::Outcome::Refused)),
+            attestations: by_kind.remove(&DutyKind::Attester).unwrap_or_default(),
+            blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
+            other_duties: by_kind,
+            rewards: moment.recent_rewards(),
+            lost_fee: observed.lost_fee.clone().filter(|fee| fee.slot > first_recent_slot),
+        }
+    }
+}
+
+impl Moment<'_> {
+    fn slot(&self) -> Slot {
+        self.spec.slot_at_ns(self.now.0)
+    }
+
+    fn epoch(&self) -> Epoch {
+        self.spec.epoch_of(self.slot())
+    }
+
+    fn own_age(&self) -> Age {
+        age_after(seconds_between(self.observed.started, self.now), self.spec)
+    }
+
+    fn node(&self, peer: PeerIndex, operator: String) -> NodeFacts {
+        let Moment { observed, now, spec, .. } = *self;
+        let report = observed.peers.get(peer);
+        let beacon_report = self.overview.reports.get(usize::from(peer.0)).and_then(Option::as_ref);
+        let answers_since = observed.liveness.answers_since(peer, now);
+        let linked = answers_since.unwrap_or(now);
+        let mut node = NodeFacts {
+            operator,
+            has_reported: report.is_some(),
+            is_connected: observed.connected.contains(&peer),
+            is_silent: answers_since.is_none(),
+            has_other_lock: observed.other_locks.contains(&peer),
+            reached_through_me: observed.peers.reached_through(peer, self.me),
+            says_unable: observed.peers.says_unable(peer),
+            has_other_builders: observed.builders.differing.contains(&peer),
+            blocks_builders: observed.builders.blocking.contains(&peer),
+            lacks_second_client: self.overview.exposure.lacks_second_client
+                && beacon_report.is_some_and(|report| report.two_clients),
+            runs_charon: observed.peers.runs_charon(peer),
+            beacon_node: beacon_report
+                .and_then(|report| report.endpoints.iter().map(|endpoint| endpoint.condition).min()),
+            ..NodeFacts::default()
+        };
+        if usize::from(peer.0) == self.me {
+            node.age = self.own_age();
+            node.last_fork_epoch = Some(spec.last_fork_epoch());
+            node.signed = self.signatures_after(Slot(0), peer);
+            return node;
+        }
+        // The peer's signatures of the slot in which the link began may have been sent before.
+        node.signed = self.signatures_after(spec.slot_at_ns(linked.0), peer);
+        if let Some(report) = report {
+            // A peer can claim any start, so its link has to be as young.
+            let claimed_s = unix_time(now, spec).saturating_sub(report.started_s);
+            node.age = age_after(claimed_s.max(seconds_between(linked, now)), spec);
+            node.last_fork_epoch = report.last_fork_epoch;
+            node.gloas_gaps = report.gloas_gaps;
+            node.lacks_gloas = report
+                .last_fork_epoch
+                .zip(crate::gloas::first_epoch(spec))
+                .is_some_and(|(last, gloas)| last < gloas);
+        }
+        node
+    }
+
+    /// Whether the peer has signed, for each later slot in which some node has attested. The latest comes first.
+    fn signatures_after(&self, first: Slot, peer: PeerIndex) -> Vec<(Slot, bool)> {
+        let mut signed = Vec::new();
+        for (duty, steps) in self.observed.history.duties.iter().rev() {
+            let is_over = first < duty.slot && duty.slot.0 + 1 < self.slot().0;
+            if duty.kind == DutyKind::Attester
+                && is_over
+                && !steps.signers.is_empty()
+                && !steps.are_peers_excused
+            {
+                signed.push((duty.slot, steps.signers.contains(&peer.0)));
+            }
+        }
+        signed
+    }
+
+    fn obstacle(&self, readiness: Readiness) -> Option<Obstacle> {
+        let observed = self.observed;
+        match readiness {
+            Readiness::KeysMissing if observed.is_locked_out() => Some(Obstacle::KeystoresLocked),
+            Readiness::Brake => Some(Obstacle::Brake(observed.brake.clone())),
+            Readiness::DoppelgangerCheck if observed.is_restored => {
+                Some(Obstacle::RestoredShares(observed.unconfirming_peers.clone()))
+            }
+            Readiness::LedgerUnwitnessed => observed.start_check.map(Obstacle::RollbackCheck),
+            Readiness::KeysMissing | Readiness::ValidatorClientSilent => {
+                let unsigned = observed.unsigned(self.now, self.spec);
+                if unsigned.is_empty() { None } else { Some(Obstacle::Unsigned(unsigned)) }
+            }
+            _ => None,
+        }
+    }
+
+    /// `None` also if the wait may never end: then the operator has to read why.
+    fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
+        let observed = self.observed;
+        let is_connecting = self.own_age() == Age::Connecting;
+        // The rollback check runs beside the decryption, and must not hide its progress.
+        let wait_for_ledger = |time| observed.opened_keystores.map_or(Wait::Ledger(time), Wait::Keystores);
+        match readiness {
+            _ if observed.shares.is_fetching() => Some(Wait::NewShares),
+            Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck
+                if observed.is_checking_for_doppelgangers =>
+            {
+                if !observed.is_restored {
+                    return Some(Wait::OtherClient);
+                }
+                // A restored node signs once it sees its peers attest, or once all have confirmed its key shares and the chain is quiet.
+                let may_see_peers_attest =
+                    observed.connected.len() >= needed && self.own_age() != Age::Settled;
+                let is_confirmed = observed.are_shares_confirmed && observed.connected.len() + 1 >= nodes;
+                if is_connecting || may_see_peers_attest || is_confirmed {
+                    Some(Wait::RestoredShares)
+                } else {
+                    None
+                }
+            }
+            Readiness::LedgerUnwitnessed => {
+                let end = self.end_of_rollback_check();
+                if is_connecting || end.is_some() { Some(wait_for_ledger(end)) } else { None }
+            }
+            Readiness::TooFewPeers if is_connecting => Some(wait_for_ledger(None)),
+            Readiness::Ready | Readiness::ForkAhead | Readiness::KeysMissing => {
+                observed.opened_keystores.map(Wait::Keystores)
+            }
+            _ => None,
+        }
+    }
+
+    /// The Unix time from which the node attests without further reports of its peers.
+    fn end_of_rollback_check(&self) -> Option<u64> {
+        let check = self.observed.start_check.filter(|check| check.is_time_confirmed)?;
+        // Attestations that are still withheld in their first epoch wait for the chain to justify a source.
+        let end = [check.votes_from, check.all_from].into_iter().find(|from| *from > self.epoch())?;
+        Some(unix_time(Time(self.spec.slot_start_ns(self.spec.first_slot(end))), self.spec))
+    }
+
+    /// A beacon node that has stalled finalizes nothing either, so only healthy ones count.
+    fn epochs_without_finality(&self) -> u64 {
+        let reports = self.overview.local.iter().map(|own| own.report);
+        let healthy: Vec<_> = reports.filter(|report| report.condition == Condition::Healthy).collect();
+        if healthy.is_empty() {
+            return 0;
+        }
+        // Nothing after the justified checkpoint is finalized, and the engine knows that checkpoint without a request.
+        let checkpoints = healthy.iter().filter_map(|report| report.checkpoints);
+        let unjustified =
+            checkpoints.map(|seen| seen.target.epoch.0.saturating_sub(seen.source.epoch.0)).min();
+        let unfinalized = match self.observed.finality {
+            Some((asked_in, finalized)) if asked_in.0 + 1 >= self.epoch().0 => {
+                asked_in.0.saturating_sub(finalized.0)
+            }
+            _ => 0,
+        };
+        unfinalized.max(unjustified.unwrap_or(0))
+    }
+
+    /// The losses of a start or of an outage have their own findings, which end with their causes.
+    fn recent_rewards(&self) -> Vec<EpochRewards> {
+        let since = self.observed.outages.last_end().unwrap_or(self.observed.started);
+        let settled_from = self.spec.epoch_of(self.spec.slot_at_ns(since.0)).0 + WAITING_EPOCHS;
+        let first = Epoch(settled_from.max(self.epoch().0.saturating_sub(REWARD_EPOCHS)));
+        self.observed.rewards.iter().filter(|rewards| rewards.epoch >= first).copied().collect()
+    }
+}
+
+fn age_after(seconds: u64, spec: &Spec) -> Age {
+    if seconds < CONNECTING_S {
+        Age::Connecting
+    } else if seconds < WAITING_EPOCHS * spec.slots_per_epoch * spec.slot_duration_ms / 1_000 {
+        Age::Waiting
+    } else {
+        Age::Settled
+    }
+}
+
+fn seconds_between(from: Time, until: Time) -> u64 {
+    u64::try_from(until.0.saturating_sub(from.0) / 1_000_000_000).unwrap_or(0)
+}
+
+fn unix_time(time: Time, spec: &Spec) -> u64 {
+    spec.genesis.genesis_time.saturating_add_signed(time.0 / 1_000_000_000)
+}
+
+/// What people read of each node, in the operators' order.
+pub(crate) fn operators(identity: &Identity, me: usize, observed: &Observations) -> Vec<String> {
+    let operator = |(index, name): (u8, &String)| {
+        let is_me = usize::from(index) == me;
+        let nickname =
+            if is_me { identity.nickname.clone() } else { observed.peers.nickname(PeerIndex(index)) };
+        OperatorName::at(index).nickname(&nickname).peer_name(name).to_string()
+    };
+    (0..=u8::MAX).zip(&identity.peers).map(operator).collect()
+}
+
+fn tallies(history: &History, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot) -> bool) -> Vec<Tally> {
+    let ended = history.duties.iter().rev().filter(|(duty, steps)| {
+        duty.kind == kind
+            && steps.slashed < steps.expected
+            && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
+    });
+    // While the chain leaves signatures out, only a block that includes one shows that this has ended.
+    let needs_proof = ended.clone().any(|(_, steps)| steps.inclusion.left_out > 0);
+    let tally = |(duty, steps): (&duty::Duty, &Steps)| Tally {
+        slot: duty.slot,
+        succeeded: steps.succeeded().min(steps.expected - steps.slashed),
+        expected: steps.expected - steps.slashed,
+        reason: steps.missed.iter().copied().find(|reason| *reason != Reason::ValidatorSlashed),
+        stall: steps.stalled_at(kind),
+        is_awaited: matches!(kind, DutyKind::Attester | DutyKind::SyncMessage)
+            && steps.done + steps.slashed >= steps.expected
+            && steps.inclusion.included + steps.inclusion.left_out < steps.done
+            && (needs_proof || now.0 <= duty.slot.0 + INCLUSION_SLOTS),
+        is_left_out: steps.inclusion.left_out > 0,
+        is_in_outage: is_in_outage(duty.slot),
+    };
+    ended.map(tally).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::{Duty, StartCheck};
+
+    use super::*;
+    use crate::facts::{FeeLoss, LostFee, OpenedKeystores};
+    use crate::history::Inclusion;
+    use crate::samples::spec;
+
+    /// The wait of one of four nodes, so many seconds after its start at genesis.
+    fn wait(observed: &Observations, readiness: Readiness, age_s: i64) -> Option<Wait> {
+        let now = Time(0).plus_ms(1_000 * age_s);
+        Moment { observed, overview: &Overview::default(), me: 0, now, spec: &spec() }.wait(readiness, 4, 3)
+    }
+
+    #[test]
+    fn a_lost_fee_counts_for_three_epochs() {
+        let mut observed = Observations::new(0, Time(0));
+        observed.lost_fee = Some(LostFee { slot: Slot(8), loss: FeeLoss::Missing, leader: None });
+        let counts = |slot| {
+            let now = Time(spec().slot_start_ns(Slot(slot)));
+            Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee.is_some()
+        };
+        assert_eq!([31, 32].map(counts), [true, false]);
+    }
+
+    #[test]
+    fn the_rollback_check_belongs_to_the_start_only_while_it_has_an_end() {
+        let unwitnessed = |is_time_confirmed, age_s| {
+            let mut observed = Observations::new(2, Time(0));
+            observed.start_check = Some(StartCheck {
+                answered: 0,
+                needed: 2,
+                is_time_confirmed,
+                blocks_from: Slot(1),
+                votes_from: Epoch(1),
+                all_from: Epoch(3),
+            });
+            wait(&observed, Readiness::LedgerUnwitnessed, age_s)
+        };
+        assert_eq!([unwitnessed(false, 5), unwitnessed(false, 60)], [Some(Wait::Ledger(None)), None]);
+        assert_eq!(
+            [60, 100, 300].map(|age_s| unwitnessed(true, age_s)),
+            [Some(Wait::Ledger(Some(96))), Some(Wait::Ledger(Some(288))), None]
+        );
+    }
+
+    #[test]
+    fn a_restored_node_needs_its_operator_only_if_its_peers_cannot_end_its_wait() {
+        for (is_restored, are_shares_confirmed, peers, age_s, expected) in [
+            (false, false, 0, 600, Some(Wait::OtherClient)),
+            (true, false, 0, 5, Some(Wait::RestoredShares)),
+            (true, true, 3, 600, Some(Wait::RestoredShares)),
+            (true, false, 3, 60, Some(Wait::RestoredShares)),
+            (true, false, 3, 600, None),
+            (true, false, 2, 60, None),
+        ] {
+            let mut observed = Observations::new(2, Time(0));
+            observed.is_checking_for_doppelgangers = true;
+            observed.is_restored = is_restored;
+            observed.are_shares_confirmed = are_shares_confirmed;
+            observed.set_connected((1..=peers).map(PeerIndex).collect(), Time(0));
+            assert_eq!(
+                wait(&observed, Readiness::DoppelgangerCheck, age_s),
+                expected,
+                "{peers} peers, {age_s} s"
+            );
+        }
+    }
+
+    #[test]
+    fn the_decryption_is_shown_unless_something_worse_stops_the_node() {
+        let opened = OpenedKeystores { ready: 1, all: 2 };
+        let mut observed = Observations::new(2, Time(0));
+        observed.opened_keystores = Some(opened);
+        for (readiness, age_s) in
+            [(Readiness::LedgerUnwitnessed, 5), (Readiness::Ready, 60), (Readiness::KeysMissing, 60)]
+        {
+            assert_eq!(wait(&observed, readiness, age_s), Some(Wait::Keystores(opened)));
+        }
+        assert_eq!(wait(&observed, Readiness::BeaconNodeDown, 60), None);
+    }
+
+    #[test]
+    fn only_votes_that_are_over_count_and_only_those_that_reach_the_chain_succeed() {
+        let succeeded = |done, left_out, now| {
+            let inclusion = Inclusion { left_out, ..Inclusion::default() };
+            let steps = Steps { expected: 1, done, inclusion, ..Steps::default() };
+            let duties = [(Duty::new(Slot(1), DutyKind::Attester), steps)].into();
+            let tallies =
+                tallies(&History { duties, ..History::default() }, DutyKind::Attester, Slot(now), |_| false);
+            tallies.first().map(|tally| tally.succeeded)
+        };
+        assert_eq!(
+            [succeeded(1, 0, 9), succeeded(1, 1, 9), succeeded(0, 0, 9), succeeded(0, 0, 1)],
+            [Some(1), Some(0), Some(0), None]
+        );
+    }
+}

@@ -1,0 +1,485 @@
+//! What became of the duties of the last epochs, step by step.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Reason, Seat, Time};
+use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
+use qbft::PeerIndex;
+
+use crate::status::Outcome;
+
+/// Epochs whose duties are kept: the current one and the two before.
+const EPOCHS: u64 = 3;
+
+/// The duties that are shown. The others are steps of these.
+pub(crate) const KINDS: [DutyKind; 8] = [
+    DutyKind::Proposer,
+    DutyKind::Attester,
+    DutyKind::Aggregator,
+    DutyKind::SyncMessage,
+    DutyKind::SyncContribution,
+    DutyKind::Payload,
+    DutyKind::PayloadAttestation,
+    DutyKind::ProposerPreferences,
+];
+
+/// The history of a node.
+#[derive(Debug, Default)]
+pub struct History {
+    /// The duties of the last epochs.
+    pub duties: BTreeMap<Duty, Steps>,
+    pub(crate) planned: BTreeMap<Epoch, Planned>,
+    pub(crate) validators: Arc<[ChainValidator]>,
+    /// The keys of those that are slashed.
+    pub(crate) slashed: BTreeSet<PublicKeyBytes>,
+    /// The validators whose slashing the operator has acknowledged.
+    pub acknowledged: BTreeSet<ValidatorIndex>,
+    pub(crate) changes: u64,
+    /// When the node started.
+    pub(crate) started: Option<Time>,
+}
+
+/// One of the cluster's validators, as a beacon node has last told it.
+#[derive(Clone, Debug)]
+pub struct ChainValidator {
+    /// Its index.
+    pub index: ValidatorIndex,
+    /// Its public key.
+    pub key: PublicKeyBytes,
+    /// Its status, as the Beacon API names it.
+    pub status: &'static str,
+    /// Its balance.
+    pub balance_gwei: u64,
+    /// Whether it has duties.
+    pub is_active: bool,
+    /// Its first epoch, if it waits for that.
+    pub activates_in: Option<Epoch>,
+    /// Whether it is slashed.
+    pub is_slashed: bool,
+}
+
+impl ChainValidator {
+    /// Whether its first epoch has begun since the beacon node was asked, which happens only once an epoch.
+    pub(crate) fn has_activated(&self, now: Epoch) -> bool {
+        self.activates_in.is_some_and(|epoch| epoch <= now)
+    }
+}
+
+/// The steps of a duty, each at its time in milliseconds from the start of the slot.
+#[derive(Clone, Debug, Default)]
+pub struct Steps {
+    /// The beacon node delivered what to agree on.
+    pub fetched: Option<i64>,
+    /// The cluster agreed.
+    pub decided: Option<i64>,
+    /// The round in which it agreed.
+    pub round: Option<u64>,
+    /// The leader of that round, if the duty is a block.
+    pub leader: Option<PeerIndex>,
+    /// This node signed.
+    pub signed: Option<i64>,
+    /// Enough nodes signed.
+    pub complete: Option<i64>,
+    /// A beacon node accepted it, or showed that peers have published it.
+    pub published: Option<i64>,
+    /// How many signatures it needs: one for each validator, or for each of its subcommittees.
+    pub expected: usize,
+    /// How many of these belong to slashed validators, for which nobody signs.
+    pub slashed: usize,
+    /// How many a beacon node accepted.
+    pub done: usize,
+    /// The seats of those signatures. A signature may be found on the chain first, and then be published by this node too.
+    pub done_seats: BTreeSet<Seat>,
+    /// Whether the duty is over with all signatures done. The seats are then dropped, since a large cluster has many.
+    pub is_closed_whole: bool,
+    /// Why others were missed.
+    pub missed: BTreeSet<Reason>,
+    /// The peers that signed.
+    pub signers: BTreeSet<u8>,
+    /// When the first signature of each peer arrived.
+    pub signed_by: BTreeMap<u8, i64>,
+    /// Whether signatures may be missing through no fault of the peers: they had no time to sign, or this node did not run yet.
+    pub are_peers_excused: bool,
+    /// What the chain shows of it.
+    pub inclusion: Inclusion,
+}
+
+impl Steps {
+    /// How the duty of this slot stands now.
+    pub(crate) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
+        let is_over = slot.0 + 1 < now.0 || !self.missed.is_empty() || self.inclusion.left_out > 0;
+        match self.succeeded() {
+            _ if self.expected == 0 => Outcome::None,
+            all if all == self.expected => Outcome::Done,
+            _ if !is_over => Outcome::Open,
+            0 => Outcome::Missed,
+            _ => Outcome::Part,
+        }
+    }
+
+    /// How many of the expected signatures were published, without those that the chain is known to lack.
+    pub(crate) fn succeeded(&self) -> usize {
+        self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
+    }
+
+    /// The step that an unfinished duty has not passed. It stands in until the engine names a reason.
+    pub(crate) fn stalled_at(&self, kind: DutyKind) -> Stall {
+        if self.complete.is_some() {
+            Stall::Publication
+        } else if self.signed.is_some() {
+            Stall::PeersSignatures
+        } else if self.decided.is_some() || !kind.has_consensus() {
+            Stall::OwnSignature
+        } else if self.fetched.is_some() {
+            Stall::Consensus
+        } else {
+            Stall::Fetch
+        }
+    }
+
+    /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts as no peer's
+    /// delay.
+    pub fn delay_of(&self, peer: u8) -> Option<i64> {
+        let at = self.signed_by.get(&peer)?;
+        let mut times: Vec<i64> = self.signed_by.values().copied().collect();
+        times.sort_unstable();
+        Some(at - times[(times.len() - 1) / 2])
+    }
+}
+
+/// What an unfinished duty waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stall {
+    /// The beacon node's data.
+    #[default]
+    Fetch,
+    /// The cluster's decision.
+    Consensus,
+    /// This node's partial signature.
+    OwnSignature,
+    /// The peers' partial signatures.
+    PeersSignatures,
+    /// A beacon node that accepts the signature.
+    Publication,
+}
+
+/// How many of a duty's published signatures the chain includes or has left out. The fate of the others is unknown.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Inclusion {
+    /// How many the chain includes.
+    pub included: usize,
+    /// The first block with any of them.
+    pub included_in: Option<Slot>,
+    /// How many it should include by now, and does not.
+    pub left_out: usize,
+}
+
+impl Inclusion {
+    /// Counts what one more block includes.
+    pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
+        self.included += found;
+        if found > 0 {
+            self.included_in.get_or_insert(block);
+        }
+        self.left_out = left_out;
+    }
+}
+
+/// The duties of an epoch that the beacon node has reported.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Planned {
+    pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,
+    pub(crate) attesting: BTreeSet<Slot>,
+    pub(crate) payload_votes: BTreeSet<Slot>,
+    pub(crate) sync_members: usize,
+    /// The kinds of duties that the beacon node has never reported for this epoch.
+    pub(crate) unknown: BTreeSet<DutyKind>,
+}
+
+impl History {
+    /// The history of a node that started at this time.
+    pub(crate) fn since(started: Time) -> History {
+        History { started: Some(started), ..History::default() }
+    }
+
+    /// Takes what the engine noticed at this time.
+    pub fn noticed(&mut self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
+        match notice {
+            Notice::Expected { duty, key } => {
+                let is_slashed = self.slashed.contains(&key.0);
+                self.step(*duty, now, spec, |steps, _| {
+                    steps.expected += 1;
+                    steps.slashed += usize::from(is_slashed);
+                });
+            }
+            Notice::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {
+                steps.decided.get_or_insert(at);
+                steps.round = Some(round.number());
+                if duty.kind == DutyKind::Proposer {
+                    steps.leader = Some(*leader);
+                }
+            }),
+            Notice::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
+                let peer = share.number() - 1;
+                steps.signers.insert(peer);
+                steps.signed_by.entry(peer).or_insert(at);
+                if peer == me.0 {
+                    steps.signed.get_or_insert(at);
+                }
+            }),
+            Notice::Aggregated { duty, .. } => {
+                self.step(*duty, now, spec, |steps, at| {
+                    steps.complete.get_or_insert(at);
+                });
+            }
+            Notice::Over(report) => {
+                if let Some(reason) = report.missed {
+                    self.step(report.duty, now, spec, |steps, _| {
+                        steps.missed.insert(reason);
+                        steps.are_peers_excused |= !reason.peers_could_sign();
+                    });
+                }
+            }
+            Notice::Closed(tally) => {
+                if let Some(steps) =
+                    self.duties.get_mut(&tally.duty).filter(|steps| steps.done >= steps.expected)
+                {
+                    steps.is_closed_whole = true;
+                    steps.done_seats.clear();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes what happened at this time.
+    pub fn happened(&mut self, input: &Input, now: Time, spec: &Spec) {
+        match input {
+            Input::Fetched { duty, info, .. } if !info.is_optimistic => {
+                self.step(*duty, now, spec, |steps, at| {
+                    steps.fetched.get_or_insert(at);
+                });
+            }
+            Input::Published { duty, seats, accepted: true } => self.step(*duty, now, spec, |steps, at| {
+                steps.published.get_or_insert(at);
+                if !steps.is_closed_whole {
+                    steps.done_seats.extend(seats);
+                    steps.done = steps.done_seats.len();
+                }
+            }),
+            Input::Resolved(duties) => self.plan(duties),
+            _ => {}
+        }
+    }
+
+    /// Takes what a block shows of a duty, unless the duty is forgotten.
+    pub fn note_inclusion(&mut self, duty: Duty, note: impl FnOnce(&mut Inclusion)) {
+        if let Some(steps) = self.duties.get_mut(&duty) {
+            note(&mut steps.inclusion);
+        }
+        self.count_change();
+    }
+
+    /// Takes the cluster's validators on the chain.
+    pub fn set_validators(&mut self, validators: Arc<[ChainValidator]>) {
+        self.slashed = validators
+            .iter()
+            .filter(|validator| validator.is_slashed)
+            .map(|validator| validator.key)
+            .collect();
+        self.validators = validators;
+        self.count_change();
+    }
+
+    /// The cluster's validators on the chain.
+    pub fn validators(&self) -> Arc<[ChainValidator]> {
+        Arc::clone(&self.validators)
+    }
+
+    /// The leader of the round in which the cluster agreed on the slot's block.
+    pub fn leader_of_block(&self, slot: Slot) -> Option<PeerIndex> {
+        self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
+    }
+
+    /// A number that grows with every change, so that a page knows when to load again.
+    pub fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    pub(crate) fn count_change(&mut self) {
+        self.changes += 1;
+    }
+
+    fn step(&mut self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
+        // What became of a duty before the start is unknown here. Only a block is looked for on the chain, and must not go unnoticed.
+        // Proposer preferences are signed up to two epochs before their slot.
+        let is_ahead = duty.kind == DutyKind::ProposerPreferences;
+        let first = Slot(duty.slot.0.saturating_sub(if is_ahead { 2 * spec.slots_per_epoch } else { 0 }));
+        let is_before_start = self.started.is_some_and(|started| spec.slot_start_ns(first) < started.0);
+        if !KINDS.contains(&duty.kind) || (is_before_start && duty.kind != DutyKind::Proposer) {
+            return;
+        }
+        let at_ms = now.0.saturating_sub(spec.slot_start_ns(duty.slot)) / 1_000_000;
+        if !self.duties.contains_key(&duty) {
+            let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
+            let oldest = spec.first_slot(Epoch(epoch.0.saturating_sub(EPOCHS - 1)));
+            if duty.slot < oldest {
+                return;
+            }
+            // How far ahead duties may be is bounded by the engine.
+            self.duties.retain(|duty, _| duty.slot >= oldest);
+        }
+        let steps = self.duties.entry(duty).or_default();
+        steps.are_peers_excused |= is_before_start || is_ahead;
+        note(steps, at_ms);
+        self.count_change();
+    }
+
+    fn plan(&mut self, duties: &EpochDuties) {
+        let first = || Planned { unknown: duties.unknown.clone(), ..Planned::default() };
+        let planned = self.planned.entry(duties.epoch).or_insert_with(first);
+        // As in the engine, what was known stays if an answer lacks it.
+        let is_told = |kind| !duties.unknown.contains(&kind);
+        planned.unknown.retain(|kind| !is_told(*kind));
+        if is_told(DutyKind::Proposer) {
+            planned.proposals = duties.proposers.iter().map(|duty| (duty.slot, duty.validator)).collect();
+        }
+        if is_told(DutyKind::Attester) {
+            planned.attesting = duties.attesters.iter().map(|duty| duty.slot).collect();
+        }
+        if is_told(DutyKind::PayloadAttestation) {
+            planned.payload_votes = duties.payload_committee.iter().map(|duty| duty.slot).collect();
+        }
+        if is_told(DutyKind::SyncMessage) {
+            planned.sync_members = duties.sync_members.len();
+        }
+        while self.planned.len() > EPOCHS as usize {
+            self.planned.pop_first();
+        }
+        self.count_change();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bls::ShareIndex;
+    use cluster::GroupKey;
+    use duty::DutyReport;
+    use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
+
+    use super::*;
+
+    #[test]
+    fn an_operator_is_late_by_comparison_with_the_others() {
+        let steps = Steps { signed_by: [(0, 4_000), (1, 4_050), (3, 6_050)].into(), ..Steps::default() };
+        assert_eq!([0, 1, 2, 3].map(|peer| steps.delay_of(peer)), [Some(-50), Some(0), None, Some(2_000)]);
+    }
+
+    #[test]
+    fn of_the_duties_before_the_start_only_a_block_is_kept_and_no_peer_answers_for_it() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
+        };
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        let (now, key) = (Time(spec.slot_start_ns(Slot(5))).plus_ms(1), GroupKey(PublicKeyBytes([7; 48])));
+        let mut history = History::since(now);
+        let duties = [(5, DutyKind::Attester), (5, DutyKind::Proposer), (6, DutyKind::Attester)];
+        let duties = duties.map(|(slot, kind)| Duty::new(Slot(slot), kind));
+        for duty in duties {
+            history.noticed(&Notice::Expected { duty, key }, PeerIndex(0), now, &spec);
+        }
+        let excused = duties.map(|duty| history.duties.get(&duty).map(|steps| steps.are_peers_excused));
+        assert_eq!(excused, [None, Some(true), Some(false)]);
+    }
+
+    #[test]
+    fn a_signature_that_is_published_twice_counts_once() {
+        let genesis = eth::Genesis {
+            genesis_time: 0,
+            genesis_validators_root: eth::Root([7; 32]),
+            genesis_fork_version: eth::Version([0, 0, 0, 1]),
+        };
+        let (spec, mut history) =
+            (Spec::local(eth::Preset::Minimal, genesis, 6_000, Fork::Fulu), History::default());
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        for (key, done) in [(1, 1), (1, 1), (2, 2)] {
+            let seats = vec![Seat::from(GroupKey(PublicKeyBytes([key; 48])))];
+            history.happened(&Input::Published { duty, seats, accepted: true }, Time(0), &spec);
+            assert_eq!(history.duties[&duty].done, done);
+        }
+    }
+
+    #[test]
+    fn a_missed_duty_keeps_its_steps_and_its_reason_until_it_is_old() {
+        let genesis = Genesis {
+            genesis_time: 1_700_000_000,
+            genesis_validators_root: Root([1; 32]),
+            genesis_fork_version: Version([1, 0, 0, 0]),
+        };
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        let time = |slot, ms: i64| Time(spec.slot_start_ns(Slot(slot)) + ms * 1_000_000);
+        let mut history = History::default();
+        let mut notice = |notice, at| history.noticed(&notice, PeerIndex(0), at, &spec);
+
+        let duty = Duty::new(Slot(70), DutyKind::Attester);
+        let key = GroupKey(PublicKeyBytes([7; 48]));
+        notice(Notice::Expected { duty, key }, time(64, 0));
+        for (number, ms) in [(2, 4_010), (1, 4_020)] {
+            let share = ShareIndex::new(number).expect("not zero");
+            notice(Notice::PartialsStored { duty, share, count: 1 }, time(70, ms));
+        }
+        let missed = Some(Reason::PartialsMissing);
+        notice(
+            Notice::Over(DutyReport {
+                duty,
+                key,
+                missed,
+                participants: vec![],
+                absent: vec![],
+                refusal: None,
+            }),
+            time(102, 0),
+        );
+        let steps = history.duties[&duty].clone();
+        assert_eq!((steps.expected, steps.done, steps.signed), (1, 0, Some(4_020)));
+        assert_eq!(steps.signers, BTreeSet::from([0, 1]));
+        assert_eq!(steps.missed, BTreeSet::from([Reason::PartialsMissing]));
+
+        let later = Duty::new(Slot(70 + 3 * 32), DutyKind::Attester);
+        history.noticed(&Notice::Expected { duty: later, key }, PeerIndex(0), time(later.slot.0, 0), &spec);
+        assert_eq!(history.duties.keys().collect::<Vec<_>>(), [&later]);
+    }
+
+    #[test]
+    fn a_block_that_another_node_publishes_is_open_until_it_is_seen_and_then_done() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1, 0, 0, 0]),
+        };
+        let (spec, mut history) =
+            (Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu), History::default());
+        let (slot, key) = (Slot(5), GroupKey(PublicKeyBytes([7; 48])));
+        let (duty, time) =
+            (Duty::new(slot, DutyKind::Proposer), |ms| Time(spec.slot_start_ns(slot)).plus_ms(ms));
+        let (value, round, leader) = (qbft::Hash([1; 32]), qbft::Round::FIRST, PeerIndex(2));
+        for notice in [
+            Notice::Expected { duty, key },
+            Notice::Decided { duty, value, round, leader, duration_ns: None },
+        ] {
+            history.noticed(&notice, PeerIndex(0), time(500), &spec);
+        }
+        assert_eq!(history.duties[&duty].outcome(slot, slot), Outcome::Open);
+        history.happened(
+            &Input::Published { duty, seats: vec![key.into()], accepted: true },
+            time(900),
+            &spec,
+        );
+        let steps = history.duties[&duty].clone();
+        assert_eq!((steps.published, steps.outcome(slot, slot)), (Some(900), Outcome::Done));
+        assert_eq!(history.leader_of_block(slot), Some(leader));
+    }
+}

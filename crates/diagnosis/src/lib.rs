@@ -1,0 +1,47 @@
+//! What a node observes, what that costs, and what its operator does next.
+//!
+//! ```text
+//!   node, simulator ──► Observations ──► Facts ──► diagnose ──► Verdict, with its findings
+//!                            │                                     │
+//!                            └─► readiness, for the peers          └─► NodeStatus (/status.json) ──► commands, dashboard, alerts
+//! ```
+//!
+//! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. The screens and the
+//! alerts show findings, and do not judge a running node for themselves.
+//!
+//! **Never here:** a clock, a lock, a file or a socket. So the simulator can test the diagnosis against what its chain has lost
+//! (`tests/it/situations.rs`).
+//!
+//! **Read next:** [`facts`], then [`diagnose`] and [`status`].
+
+#![forbid(unsafe_code)]
+
+pub mod beacon_nodes;
+pub mod exits;
+pub mod explanation;
+pub mod facts;
+pub mod findings;
+mod gather;
+pub mod gloas;
+pub mod history;
+mod identity;
+pub mod losses;
+mod nodes;
+pub mod observations;
+pub mod protocol;
+mod readiness;
+pub mod risk;
+pub mod samples;
+pub mod shares;
+mod snapshot;
+pub mod status;
+pub mod validator_status;
+mod verdict;
+pub mod words;
+
+pub use facts::Facts;
+pub use identity::Identity;
+pub use observations::Observations;
+pub use readiness::Readiness;
+pub use status::NodeStatus;
+pub use verdict::diagnose;

@@ -1,0 +1,163 @@
+//! Which kinds of duties are being lost now, and why. It follows from the history of the duties, whose notices also give the report its
+//! reasons.
+
+use duty::{DutyKind, Reason};
+use eth::Slot;
+
+use crate::facts::{Facts, Tally};
+use crate::history::Stall;
+use crate::risk::Lapse;
+use crate::status::Subject;
+use crate::words::Advice;
+
+/// The cause of every duty that was missed in an outage, at whichever step it stopped.
+pub const TOO_FEW_NODES: &str = "Too few nodes were connected.";
+
+const LEFT_OUT: &str =
+    "It was published, but the chain does not include it. Check the beacon node and its peers.";
+
+const PENALTY: &str = "and each costs its reward and a penalty";
+const UNPAID: &str = "which the network needs but does not pay for";
+
+/// When a kind of duty counts as being lost: in `lost` of the latest `of` slots with it, one of which is among the `recent` last.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// The kind of duty.
+    pub kind: DutyKind,
+    /// What is lost, as the beginning of a sentence.
+    pub what: &'static str,
+    /// What that costs, as the end of a sentence.
+    pub(crate) cost: &'static str,
+    lost: usize,
+    of: usize,
+    recent: usize,
+}
+
+/// A healthy cluster loses single votes and aggregates, and a sync committee message whenever a block is late. All that belongs to a
+/// proposal is rare, and counts at once. The costliest comes first.
+pub static RULES: [Rule; 8] = [
+    Rule {
+        kind: DutyKind::Proposer,
+        what: "Blocks",
+        cost: "with their rewards and fees",
+        lost: 1,
+        of: 1,
+        recent: 1,
+    },
+    Rule { kind: DutyKind::Payload, what: "Payloads", cost: "with their fees", lost: 1, of: 1, recent: 1 },
+    Rule {
+        kind: DutyKind::SyncMessage,
+        what: "Sync committee messages",
+        cost: PENALTY,
+        lost: 6,
+        of: 16,
+        recent: 3,
+    },
+    Rule { kind: DutyKind::Attester, what: "Attestations", cost: PENALTY, lost: 2, of: 4, recent: 1 },
+    Rule {
+        kind: DutyKind::ProposerPreferences,
+        what: "Proposer preferences",
+        cost: "which builders need for a bid",
+        lost: 1,
+        of: 1,
+        recent: 1,
+    },
+    Rule {
+        kind: DutyKind::PayloadAttestation,
+        what: "Payload attestations",
+        cost: UNPAID,
+        lost: 3,
+        of: 4,
+        recent: 1,
+    },
+    Rule { kind: DutyKind::Aggregator, what: "Aggregates", cost: UNPAID, lost: 3, of: 4, recent: 1 },
+    Rule {
+        kind: DutyKind::SyncContribution,
+        what: "Sync committee contributions",
+        cost: UNPAID,
+        lost: 3,
+        of: 4,
+        recent: 1,
+    },
+];
+
+/// A kind of duty that is being lost.
+#[derive(Debug)]
+pub struct Loss {
+    /// The rule that it breaks.
+    pub rule: &'static Rule,
+    pub(crate) advice: Advice,
+}
+
+/// The names of the subjects that are losses, for the metric `phalanx_losing`.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    let of_fees =
+        [Subject::Fees, Subject::Lapse(Lapse::FeeRecipients(0)), Subject::Lapse(Lapse::Registrations)];
+    RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
+}
+
+/// What is being lost, by the duties after this slot. The costliest comes first.
+pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
+    RULES.iter().filter_map(move |rule| judge(rule, facts.tallies(rule.kind), after))
+}
+
+fn judge(rule: &'static Rule, tallies: &[Tally], after: Slot) -> Option<Loss> {
+    // What follows from another loss is told with that one.
+    let is_consequence = |tally: &Tally| {
+        matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
+    };
+    let judged =
+        tallies.iter().filter(|tally| tally.slot > after && !tally.is_awaited && !is_consequence(tally));
+    // Too few nodes are one trouble, whatever they cost.
+    let is_lost = |tally: &Tally| is_missed(tally) && !tally.is_in_outage;
+    let lost: Vec<&Tally> = judged.clone().take(rule.of).filter(|tally| is_lost(tally)).collect();
+    if lost.len() < rule.lost || !judged.take(rule.recent).any(is_lost) {
+        return None;
+    }
+    let explained = lost.iter().find(|tally| cause(tally, rule.kind).is_some());
+    Some(Loss { rule, advice: advice(explained.unwrap_or(&lost[0]), rule.kind) })
+}
+
+/// Whether more than a tenth of a slot's signatures failed. The chain leaves single ones out now and then.
+pub fn is_missed(tally: &Tally) -> bool {
+    10 * tally.succeeded < 9 * tally.expected
+}
+
+/// Why signatures of a duty were lost. The engine names a reason only when the duty expires.
+pub fn cause(tally: &Tally, kind: DutyKind) -> Option<&'static str> {
+    match tally.reason {
+        _ if tally.is_in_outage => Some(TOO_FEW_NODES),
+        Some(reason) => Some(reason.text_for(kind)),
+        None if tally.is_left_out => Some(LEFT_OUT),
+        None => None,
+    }
+}
+
+/// The cause of a missed duty, and the next step. The first sentence of a reason's text is its cause.
+pub(crate) fn advice(tally: &Tally, kind: DutyKind) -> Advice {
+    let Some(text) = cause(tally, kind) else { return of_stall(tally.stall) };
+    let (cause, step) = text.split_once(". ").unwrap_or((text, "`phalanx replay --missed` shows each step"));
+    Advice::new(cause, step)
+}
+
+fn of_stall(stall: Stall) -> Advice {
+    match stall {
+        Stall::Fetch => Advice::new(
+            "the beacon node has not delivered what to sign",
+            "check that it is up, synced and fast enough",
+        ),
+        Stall::Consensus => Advice::new(
+            "the cluster has not agreed on what to sign",
+            "check the peers' connections and this node's beacon node",
+        ),
+        Stall::OwnSignature => {
+            Advice::new("this node has not signed", "check whatever signs for this node. The log names it")
+        }
+        Stall::PeersSignatures => {
+            Advice::new("too few nodes have signed", "ask the other operators to run `phalanx status`")
+        }
+        Stall::Publication => {
+            Advice::new("no beacon node has accepted the signatures", "read the beacon node's log")
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Judges on which nodes the cluster can count.
+
+use crate::beacon_nodes as words;
+use crate::facts::{Age, Facts, Wait};
+use crate::readiness::Readiness;
+use crate::status::{NodeState, NodeVerdict};
+use crate::words::capitalized;
+
+/// A peer does not sign if the attestations that lack its signature span this many slots. One or two may be lost on the way.
+const UNSIGNED_SLOTS: u64 = 3;
+
+/// The verdict on each node, and their sums.
+pub(crate) struct Nodes {
+    /// In the operators' order.
+    pub(crate) all: Vec<NodeVerdict>,
+    pub(crate) able: usize,
+    pub(crate) starting: usize,
+    /// This node and the peers that answer it.
+    pub(crate) reached: usize,
+    needed: usize,
+    pub(crate) has_quorum: bool,
+    /// Whether this node has just started, and has not met all peers yet.
+    pub(crate) is_connecting: bool,
+    pub(crate) stands_still: bool,
+}
+
+impl Nodes {
+    pub(crate) fn judge(facts: &Facts) -> Nodes {
+        let positions = 0..facts.nodes.len();
+        let is_reached =
+            |at: &usize| *at == facts.me || (facts.nodes[*at].is_connected && !facts.nodes[*at].is_silent);
+        let reached = positions.clone().filter(is_reached).count();
+        let has_quorum = reached >= facts.needed;
+        let all: Vec<NodeVerdict> = positions.clone().map(|at| judge_node(facts, at, has_quorum)).collect();
+        let counted = |state| all.iter().filter(|node| node.state == state).count();
+        let able = counted(NodeState::Able);
+        // A node whose beacon node lags can still sign what others propose, so the duties have the last word.
+        let has_missed = match facts.attestations.first() {
+            Some(latest) => latest.succeeded == 0,
+            None => facts.active > 0 && able + counted(NodeState::BeaconNodeFailing) < facts.needed,
+        };
+        Nodes {
+            able,
+            starting: counted(NodeState::Starting),
+            reached,
+            needed: facts.needed,
+            has_quorum,
+            is_connecting: positions.clone().any(|at| is_unmet(facts, at)),
+            stands_still: !has_quorum || (able < facts.needed && has_missed),
+            all,
+        }
+    }
+
+    /// Whether the cluster lacks nodes that will not come by themselves.
+    pub(crate) fn are_too_few(&self) -> bool {
+        self.able + self.starting < self.needed
+    }
+}
+
+/// The operator and its node's state, as the beginning of a sentence.
+pub(crate) fn in_words(node: &NodeVerdict) -> String {
+    capitalized(&format!("{} {}", node.operator, node.text))
+}
+
+/// Whether too few peers explain that this node is not ready. That is the cluster's trouble then, and not this node's.
+pub(crate) fn waits_for_peers(readiness: Readiness, has_quorum: bool) -> bool {
+    readiness == Readiness::TooFewPeers || (readiness == Readiness::LedgerUnwitnessed && !has_quorum)
+}
+
+/// Whether this node has started too recently to miss the peer.
+pub(crate) fn is_unmet(facts: &Facts, position: usize) -> bool {
+    let node = &facts.nodes[position];
+    let is_known = position == facts.me || node.is_connected || node.has_reported || node.has_other_lock;
+    !is_known && facts.nodes[facts.me].age == Age::Connecting
+}
+
+fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
+    let node = &facts.nodes[position];
+    let is_me = position == facts.me;
+    let is_unable = if is_me {
+        !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum)
+    } else {
+        // Without a quorum every node says so.
+        node.says_unable && has_quorum && (!facts.is_quorum_new || node.age == Age::Connecting)
+    };
+    let failing = node.beacon_node.filter(|condition| words::remedy(*condition).is_some());
+    let unsigned: Vec<u64> =
+        node.signed.iter().take_while(|(_, has_signed)| !has_signed).map(|(slot, _)| slot.0).collect();
+    let is_not_signing = matches!(unsigned[..], [last, .., first] if last - first + 1 >= UNSIGNED_SLOTS);
+    let is_starting = match node.age {
+        _ if is_me && facts.wait == Some(Wait::NewShares) => true,
+        _ if is_me => facts.wait.is_some() && (has_quorum || node.age == Age::Connecting),
+        Age::Connecting => is_unable || !unsigned.is_empty(),
+        Age::Waiting => !is_unable && !unsigned.is_empty(),
+        Age::Settled => false,
+    };
+    let (state, text) = match failing {
+        _ if node.has_other_lock => (NodeState::OtherLock, "runs another cluster lock".to_owned()),
+        _ if is_unmet(facts, position) => (NodeState::Starting, "is not connected yet".to_owned()),
+        _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is not connected".to_owned()),
+        _ if !is_me && node.is_silent => (NodeState::Silent, "does not answer".to_owned()),
+        Some(condition) => (
+            NodeState::BeaconNodeFailing,
+            format!("has a beacon node that is {}", words::condition(condition)),
+        ),
+        None if is_starting => (NodeState::Starting, "is starting".to_owned()),
+        None if is_unable => (NodeState::Unable, "cannot do its duties".to_owned()),
+        None if is_not_signing && !is_me => (NodeState::NotSigning, "does not sign".to_owned()),
+        None => (NodeState::Able, "works".to_owned()),
+    };
+    NodeVerdict { operator: node.operator.clone(), state, text }
+}

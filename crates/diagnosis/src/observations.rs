@@ -1,0 +1,233 @@
+//! All that a running node has observed of itself, its peers and its beacon nodes. The node's parts write here, and so does the simulator.
+
+mod ability;
+mod engine;
+mod gloas;
+mod liveness;
+mod outages;
+mod peers;
+mod signing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use change::lifecycle::PeerLock;
+use cluster::GroupKey;
+use duty::beacon_nodes::Overview;
+use duty::{ClusterProtocol, Reason, StartCheck, Time};
+use eth::{Epoch, ValidatorIndex};
+use qbft::PeerIndex;
+
+pub use self::gloas::{GloasResults, GloasTest};
+pub use self::liveness::{BETWEEN_LOOKS, Liveness};
+use self::outages::Outages;
+pub use self::peers::PeerReports;
+pub(crate) use self::peers::program;
+pub use self::signing::SigningCoverage;
+use crate::exits::Exits;
+use crate::facts::{BackupNeed, BuilderStatus, EpochRewards, ForkDissent, LostFee, OpenedKeystores, Ways};
+use crate::gloas::Gap;
+use crate::history::History;
+use crate::risk::{Lapse, Risk};
+use crate::shares::SharesFacts;
+use crate::status::Change;
+use crate::validator_status::ValidatorSummary;
+
+/// The latest state of the beacon node that is asked first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BeaconNode {
+    /// It does not answer.
+    Down,
+    /// It answers.
+    Up {
+        /// Whether it is syncing.
+        syncing: bool,
+        /// How many slots it is behind.
+        behind: u64,
+        /// The number of its peers, if it reports that.
+        peers: Option<u64>,
+    },
+}
+
+/// The node's keystores and remote signers.
+pub trait OwnSigners: Send + Sync {
+    /// Whether one of them has this validator's key share.
+    fn has_share_of(&self, key: &GroupKey) -> bool;
+    /// The name of the signer that should sign for this validator.
+    fn name_for(&self, key: &GroupKey) -> String;
+    /// How many validators they sign for.
+    fn validator_count(&self) -> usize;
+}
+
+/// The state of a node and its surroundings.
+#[derive(Default)]
+pub struct Observations {
+    /// How many other peers make a quorum with this node.
+    needed: usize,
+    pub(crate) started: Time,
+
+    pub(crate) connected: BTreeSet<PeerIndex>,
+    /// When a quorum of peers was last connected.
+    quorum_at: Time,
+    pub(crate) outages: Outages,
+    /// What the peers have reported about themselves.
+    pub peers: PeerReports,
+    /// Which of the connected peers answer.
+    pub liveness: Liveness,
+    /// What the connections to the peers depend on.
+    pub ways: Ways,
+    /// The peers whose lock differs from this node's, although no switch explains that.
+    pub other_locks: BTreeSet<PeerIndex>,
+    /// The cluster's protocol, once it is known.
+    pub protocol: Option<ClusterProtocol>,
+    /// Whether most peers contradict this machine's clock.
+    pub is_clock_wrong: bool,
+
+    /// `None` until a beacon node's first poll has ended.
+    pub beacon: Option<BeaconNode>,
+    /// The names of this node's beacon nodes without secrets, in the configured order.
+    pub beacon_endpoints: Vec<String>,
+    /// The engine's latest review of the cluster's beacon nodes.
+    pub beacon_overview: Option<Arc<Overview>>,
+    /// The present lapses, each with what the beacon node has answered.
+    pub(crate) lapses: BTreeMap<Lapse, String>,
+    /// Which of this node's beacon nodes schedule other forks than it follows.
+    pub fork_dissent: Option<ForkDissent>,
+    /// The epoch in which the beacon nodes have last told their finalized epoch, and that finalized epoch.
+    pub finality: Option<(Epoch, Epoch)>,
+    /// Whether duties of the current epoch are missing.
+    pub are_duties_unknown: bool,
+
+    /// When a validator client last sent a request.
+    pub client_heard_at: Time,
+    /// Whether the validator API is on, so that a validator client may have the key shares that the node's own signers lack.
+    pub has_validator_api: bool,
+    /// The node's own signers, if it has any.
+    pub signers: Option<Arc<dyn OwnSigners>>,
+    /// How many of them have not yet reported their key shares for the first time.
+    pub starting_signers: usize,
+    /// Whether the node has keystores, and none has opened.
+    pub are_keystores_locked: bool,
+    /// The progress of the decryption, while it lasts.
+    pub opened_keystores: Option<OpenedKeystores>,
+    /// What is signed with this node's key shares.
+    pub signing: SigningCoverage,
+
+    /// Why slashable signatures are withheld, if they are.
+    pub withheld: Option<Reason>,
+    /// What the node waits for until it trusts its ledger.
+    pub start_check: Option<StartCheck>,
+    /// Whether the latest write to the slashing ledger failed.
+    pub is_ledger_closed: bool,
+    /// Whether the node still watches if another client signs with its validators' keys.
+    pub is_checking_for_doppelgangers: bool,
+    /// The slashed validators that hold the brake.
+    pub(crate) brake: Vec<ValidatorIndex>,
+    /// The room on the ledger's disk.
+    pub free_bytes: Option<u64>,
+    /// Each risk with the time until which it counts.
+    pub(crate) risks: BTreeMap<Risk, Time>,
+
+    /// Whether this process has started from a restored backup.
+    pub is_restored: bool,
+    /// Whether all peers or the own operator confirm that the restored key shares are still the cluster's.
+    pub are_shares_confirmed: bool,
+    /// The peers that have not confirmed the restored key shares, if the node needs its operator's word in their place.
+    pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
+    /// Whether more peers than may lie show that the key shares are replaced.
+    pub are_shares_replaced: bool,
+    /// The last epoch in which this node's key shares sign, if new ones replace them.
+    pub last_epoch: Option<Epoch>,
+    /// The state of the key shares.
+    pub shares: SharesFacts,
+    /// Whether a backup has all of this node's key shares.
+    pub has_backup: bool,
+    /// Why the operator should make a backup now.
+    pub backup_need: Option<BackupNeed>,
+    /// What becomes of this node's former key shares. The text is only shown.
+    pub former_shares: Option<String>,
+    /// Who keeps the parcel of this node, or how far a restored one is with it. The text is only shown.
+    pub recovery: Option<String>,
+    /// The suggested changes of the cluster, the oldest first.
+    pub changes: Vec<Change>,
+
+    /// Where each validator of the lock stands, in the lock's order. It is empty until a beacon node has answered.
+    pub validators: Arc<Vec<ValidatorSummary>>,
+    /// The exits that operators have signed.
+    pub exits: Exits,
+    /// What became of the last epochs' duties.
+    pub history: History,
+    /// What the chain has paid in the latest epochs that are accounted for, the oldest first.
+    pub rewards: Vec<EpochRewards>,
+    /// The latest block that has not paid its fees.
+    pub lost_fee: Option<LostFee>,
+    /// Whether the cluster has settled which builders it asks from Gloas on.
+    pub builders: BuilderStatus,
+    /// What the tests of the readiness for Gloas have found.
+    pub gloas: GloasResults,
+}
+
+impl Observations {
+    /// The observations of a node that starts now. `needed` is the number of other peers in a quorum.
+    pub fn new(needed: usize, now: Time) -> Observations {
+        let mut outages = Outages::default();
+        outages.note(needed == 0, now);
+        Observations {
+            needed,
+            started: now,
+            quorum_at: now,
+            outages,
+            client_heard_at: now,
+            has_validator_api: true,
+            history: History::since(now),
+            ..Observations::default()
+        }
+    }
+
+    /// Records the connected peers.
+    pub fn set_connected(&mut self, peers: BTreeSet<PeerIndex>, now: Time) {
+        self.outages.note(peers.len() >= self.needed, now);
+        if self.connected.len().max(peers.len()) >= self.needed {
+            self.quorum_at = now;
+        }
+        self.connected = peers;
+        self.history.count_change();
+    }
+
+    /// Begins or renews a lapse with the beacon node's answer, or ends it with `None`.
+    pub fn note_lapse(&mut self, lapse: Lapse, answer: Option<String>) {
+        match answer {
+            Some(answer) => self.lapses.insert(lapse, answer),
+            None => self.lapses.remove(&lapse),
+        };
+    }
+
+    /// Begins or ends a risk.
+    pub fn note_risk(&mut self, risk: Risk, is_present: bool) {
+        if is_present {
+            self.note_risk_until(risk, Time(i64::MAX));
+        } else {
+            self.risks.remove(&risk);
+        }
+    }
+
+    /// Records a risk whose end the node cannot see.
+    pub fn note_risk_until(&mut self, risk: Risk, end: Time) {
+        self.risks.insert(risk, end);
+    }
+
+    /// Whether one of the node's own signers has this validator's key share.
+    pub fn signs_for(&self, key: &GroupKey) -> bool {
+        self.signers.as_ref().is_some_and(|signers| signers.has_share_of(key))
+    }
+
+    /// The conditions for earning under Gloas that this node's parties are not known to meet.
+    pub fn gloas_gaps(&self) -> Vec<Gap> {
+        self.gloas.gaps(|position| {
+            let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
+            own.is_some_and(|own| crate::beacon_nodes::remedy(own.report.condition).is_some())
+        })
+    }
+}

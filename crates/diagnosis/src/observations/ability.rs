@@ -1,0 +1,132 @@
+//! Decides whether the node is ready, and whether it tells its peers that they can count on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::GroupKey;
+use duty::{Reason, Time};
+use eth::{Epoch, Spec};
+
+use super::{BeaconNode, Observations};
+use crate::readiness::Readiness;
+use crate::validator_status::Stage;
+
+/// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
+const PEERLESS_SLOTS: i64 = 6;
+
+/// A beacon node that lacks more slots than this is far behind.
+const FAR_BEHIND_SLOTS: u64 = 320;
+
+impl Observations {
+    /// Whether the node is ready now.
+    pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
+        self.judge_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
+    }
+
+    /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
+    ///
+    /// That differs from being ready in two ways. A missing key share counts before any duty is missed. And the wait after a
+    /// start does not count once the time is confirmed: it then ends by itself, before the chain can activate a validator.
+    ///
+    /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
+    /// whether that client runs and has all key shares.
+    pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
+        let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
+        if !self.judge_readiness(may_wait_for_ever, now, spec).is_ready() {
+            return Some(false);
+        }
+        self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
+    }
+
+    /// The validators for which nothing signs, by the name of the signer that should sign.
+    pub fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
+        let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();
+        for key in self.unsigned_keys(spec.epoch_of(spec.slot_at_ns(now.0))) {
+            let signer = match &self.signers {
+                Some(signers) => signers.name_for(&key),
+                None => "the validator client".to_owned(),
+            };
+            by_signer.entry(signer).or_default().push(key);
+        }
+        by_signer
+    }
+
+    /// The validators for which nothing signs.
+    ///
+    /// A validator client does not tell which key shares it has, so its validators count only after two epochs without a signature. If no
+    /// client can connect, a validator with duties counts as soon as all of the node's own signers have reported that they lack its share.
+    fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
+        let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
+        let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;
+        if are_all_shares_known && let Some(signers) = &self.signers {
+            for validator in self.validators.iter() {
+                let has_duties = matches!(validator.stage, Stage::Active | Stage::Exiting);
+                if has_duties && !signers.has_share_of(&validator.key) {
+                    keys.insert(validator.key);
+                }
+            }
+        }
+        keys
+    }
+
+    /// Whether the keystores stay locked, and no remote signer stands in.
+    pub(crate) fn is_locked_out(&self) -> bool {
+        self.are_keystores_locked
+            && self.signers.as_ref().is_none_or(|signers| signers.validator_count() == 0)
+    }
+
+    fn beacon_node_readiness(&self) -> Readiness {
+        match self.beacon {
+            Some(BeaconNode::Down) => Readiness::BeaconNodeDown,
+            Some(BeaconNode::Up { behind, .. }) if behind > FAR_BEHIND_SLOTS => {
+                Readiness::BeaconNodeFarBehind
+            }
+            Some(BeaconNode::Up { syncing: true, .. }) => Readiness::BeaconNodeSyncing,
+            Some(BeaconNode::Up { peers: Some(0), .. }) => Readiness::BeaconNodeAlone,
+            _ => Readiness::Ready,
+        }
+    }
+
+    /// A cause comes before what follows from it. Expired key shares make every other problem irrelevant.
+    fn judge_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
+        let slot_ns = spec.slot_duration_ns();
+        let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);
+        let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
+        let lacks_peers =
+            self.connected.len() < self.needed && now.0 - self.quorum_at.0 > PEERLESS_SLOTS * slot_ns;
+        if self.last_epoch.is_some_and(|last| epoch > last) || self.are_shares_replaced {
+            Readiness::SharesExpired
+        } else if self.withheld == Some(Reason::Brake) {
+            Readiness::Brake
+        } else if spec.check_known(epoch).is_err() {
+            Readiness::ForkUnknown
+        } else if self.is_ledger_closed {
+            Readiness::LedgerClosed
+        } else if self.is_locked_out() {
+            Readiness::KeysMissing
+        } else if !self.beacon_node_readiness().is_ready() {
+            self.beacon_node_readiness()
+        } else if self.is_clock_wrong {
+            Readiness::ClockWrong
+        } else if self.are_duties_unknown {
+            Readiness::DutiesUnknown
+        } else if lacks_peers {
+            Readiness::TooFewPeers
+        } else if self.withheld == Some(Reason::RunTwice) {
+            Readiness::RunsTwice
+        } else if is_unwitnessed {
+            Readiness::LedgerUnwitnessed
+        } else if self.is_checking_for_doppelgangers {
+            Readiness::DoppelgangerCheck
+        } else if now.0 - self.client_heard_at.0 > 2 * epoch_ns {
+            Readiness::ValidatorClientSilent
+        } else if !self.unsigned_keys(epoch).is_empty() {
+            Readiness::KeysMissing
+        } else {
+            match spec.fork_without_blocks() {
+                Some(fork) if fork.epoch <= epoch => Readiness::ForkUnknown,
+                Some(_) => Readiness::ForkAhead,
+                None => Readiness::Ready,
+            }
+        }
+    }
+}

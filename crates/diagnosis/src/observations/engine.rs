@@ -1,0 +1,71 @@
+//! Learns from the engine's inputs and outputs. The node and the simulator pass them here alike.
+
+use std::sync::Arc;
+
+use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, Input, Notice, PartialSet, Time};
+use eth::Spec;
+use qbft::PeerIndex;
+
+use super::Observations;
+use crate::risk::Risk;
+
+/// For how many epochs a risk counts after its last sign. A validator attests once in each epoch, anywhere in it.
+const SIGN_EPOCHS: i64 = 2;
+
+impl Observations {
+    /// Takes an input before the engine gets it.
+    pub fn note_input(&mut self, input: &Input, engine: &Engine, now: Time, spec: &Spec) {
+        self.history.happened(input, now, spec);
+        match input {
+            Input::Permitted { duty, permit } => {
+                self.is_ledger_closed = permit.is_err();
+                if let Ok(permit) = permit
+                    && duty.kind == DutyKind::Attester
+                    && !engine.has_turned_away(*duty)
+                {
+                    self.signing
+                        .permitted(spec.epoch_of(duty.slot), permit.granted().iter().map(|item| item.key));
+                }
+            }
+            Input::FastForwarded(behind) => self.is_ledger_closed = behind.is_err(),
+            _ => {}
+        }
+    }
+
+    /// Takes the partial signatures that this node sends.
+    pub fn note_own_partials(&mut self, set: &PartialSet, spec: &Spec) {
+        if set.duty.kind == DutyKind::Attester {
+            self.signing.signed(spec.epoch_of(set.duty.slot), set.partials.keys().copied());
+        }
+    }
+
+    /// Takes what the engine has noticed.
+    pub fn note_notice(&mut self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
+        self.history.noticed(notice, me, now, spec);
+        let epoch_ns = spec.slot_duration_ns().saturating_mul(spec.slots_per_epoch as i64);
+        let end = Time(now.0.saturating_add(epoch_ns.saturating_mul(SIGN_EPOCHS)));
+        match notice {
+            Notice::ExitSigned(key, share, duty) => {
+                self.exits.signed(*key, share.number(), spec.epoch_of(duty.slot))
+            }
+            Notice::Brake(slashed) => self.brake.clone_from(slashed),
+            Notice::Protocol(protocol) => self.protocol = Some(protocol.clone()),
+            Notice::BeaconNodes(overview) => self.beacon_overview = Some(Arc::clone(overview)),
+            // The later of two nodes is not ready, and that has a finding of its own.
+            Notice::RunsTwice { status, .. } => {
+                self.note_risk(Risk::SecondNode, *status == DuplicateStatus::Older)
+            }
+            Notice::PeerRunsTwice { peer, .. } => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), true),
+            Notice::PeerRunsOnce(peer) => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), false),
+            // After a restore, the attestations on the chain are usually the cluster's own.
+            Notice::DoppelgangerFound { .. } if !self.is_restored => {
+                self.note_risk_until(Risk::OtherClient, end)
+            }
+            Notice::DoppelgangerCheckEnded(_) => self.note_risk(Risk::OtherClient, false),
+            Notice::Fault { peer, why: DutyFault::WrongPartial, .. } => {
+                self.note_risk_until(Risk::WrongSignatures(peer.0.into()), end);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Finds peers that are frozen or cut off while their connections are still open.
+//!
+//! Every program of a cluster answers a ping each second, Charon too. The network closes a connection only after several pings
+//! have timed out, which takes longer than a slot.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duty::Time;
+use qbft::PeerIndex;
+
+/// The pause between two looks at the pings.
+pub const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+
+/// A peer is silent after so many looks without a new answer. Looks are counted and not seconds, so that a node which was frozen
+/// itself blames no peer.
+const SILENT_AFTER: u8 = 5;
+
+/// Which of the connected peers answer.
+#[derive(Debug, Default)]
+pub struct Liveness(BTreeMap<PeerIndex, Link>);
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    answers: u64,
+    quiet_looks: u8,
+    since: Time,
+}
+
+impl Liveness {
+    /// Takes the connected peers, each with the number of pings that it has answered so far.
+    pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, u64)>, now: Time) {
+        let link = |(peer, answers)| {
+            let link = match self.0.get(&peer).copied() {
+                // A program that has never answered may not know pings.
+                Some(link) if link.answers == answers && answers > 0 => {
+                    Link { quiet_looks: link.quiet_looks.saturating_add(1), ..link }
+                }
+                Some(link) if link.quiet_looks < SILENT_AFTER => Link { answers, quiet_looks: 0, ..link },
+                _ => Link { answers, quiet_looks: 0, since: now },
+            };
+            (peer, link)
+        };
+        self.0 = connected.map(link).collect();
+    }
+
+    /// Since when a connected peer has answered without a break. `None` if it is silent.
+    pub(crate) fn answers_since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
+        match self.0.get(&peer) {
+            Some(link) if link.quiet_looks >= SILENT_AFTER => None,
+            Some(link) => Some(link.since),
+            None => Some(now),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(answers: &[u64]) -> Option<i64> {
+        let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
+        for (second, answers) in (0..).zip(answers) {
+            liveness.look([(peer, *answers)].into_iter(), Time(second));
+        }
+        liveness.answers_since(peer, Time(99)).map(|since| since.0)
+    }
+
+    #[test]
+    fn a_peer_is_silent_after_five_looks_without_an_answer_and_back_with_the_next() {
+        assert_eq!(after(&[1, 2, 2, 2, 2, 2]), Some(0));
+        assert_eq!(after(&[1, 2, 2, 2, 2, 2, 2]), None);
+        assert_eq!(after(&[1, 2, 2, 2, 2, 2, 2, 3]), Some(7));
+        assert_eq!(after(&[0; 9]), Some(0), "it may not know pings");
+    }
+}

@@ -1,0 +1,115 @@
+//! What the peers have reported about themselves.
+
+use std::collections::BTreeMap;
+
+use eth::{Epoch, Root};
+use qbft::PeerIndex;
+use wire::charon::PeerInfo;
+
+use crate::gloas::GapKinds;
+
+/// The latest report and nickname of each peer. They stay when the peer disconnects, because that event may arrive after the report of
+/// the next connection. Each new connection requests a new report.
+#[derive(Debug, Default)]
+pub struct PeerReports(BTreeMap<PeerIndex, (PeerReport, Details)>);
+
+#[derive(Debug)]
+struct Details {
+    nickname: String,
+    program: String,
+    sole_relays: Vec<u8>,
+}
+
+/// What a peer has reported.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PeerReport {
+    /// The hash of the lock that it runs; zero if it has sent something else than a hash.
+    pub(crate) lock_hash: Root,
+    /// Whether it can do its duties for all validators of that lock. Charon and older releases do not report that.
+    pub(crate) is_able: Option<bool>,
+    /// Whether it has a backup with all its key shares of that lock. They do not report that either.
+    pub(crate) has_backup: Option<bool>,
+    /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
+    pub(crate) next_lock_hash: Option<Root>,
+    /// The epoch of the last fork in the schedule that it follows. Charon and older releases do not report that.
+    pub(crate) last_fork_epoch: Option<Epoch>,
+    /// Which of its parties are not known to be ready for Gloas.
+    pub(crate) gloas_gaps: GapKinds,
+    /// When its process began, in Unix seconds by its own clock.
+    pub(crate) started_s: u64,
+}
+
+impl PeerReports {
+    /// Records what a peer reports about itself.
+    pub fn insert(&mut self, peer: PeerIndex, info: &PeerInfo) {
+        let root = |bytes: &[u8]| bytes.try_into().map_or(Root::ZERO, Root);
+        let report = PeerReport {
+            lock_hash: root(&info.lock_hash),
+            is_able: info.is_able,
+            has_backup: info.has_backup,
+            next_lock_hash: info.next_lock_hash.as_deref().map(root),
+            last_fork_epoch: info.last_fork_epoch.map(Epoch),
+            gloas_gaps: GapKinds(info.gloas_gaps),
+            started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
+        };
+        let program = match info.client.as_str() {
+            "phalanx" => program("Phalanx", &info.release, &info.git_hash),
+            "" | "charon" => program("Charon", &info.version, &info.git_hash),
+            other => program(other, "", &info.git_hash),
+        };
+        let details =
+            Details { nickname: info.nickname.clone(), program, sole_relays: info.sole_relays.clone() };
+        self.0.insert(peer, (report, details));
+    }
+
+    /// How many nodes the peer has said that it reaches only through the one at this position.
+    pub(crate) fn reached_through(&self, peer: PeerIndex, position: usize) -> usize {
+        let count = |relays: &[u8]| relays.iter().filter(|relay| usize::from(**relay) == position).count();
+        self.0.get(&peer).map_or(0, |(_, more)| count(&more.sole_relays))
+    }
+
+    pub(crate) fn get(&self, peer: PeerIndex) -> Option<PeerReport> {
+        self.0.get(&peer).map(|(report, _)| *report)
+    }
+
+    /// Empty if the peer has none, or has not reported yet.
+    pub(crate) fn nickname(&self, peer: PeerIndex) -> String {
+        self.0.get(&peer).map(|(_, names)| names.nickname.clone()).unwrap_or_default()
+    }
+
+    /// The program that the peer says it runs, with its version.
+    pub(crate) fn program(&self, peer: PeerIndex) -> Option<String> {
+        self.0.get(&peer).map(|(_, names)| names.program.clone())
+    }
+
+    /// Whether the peer says that it runs Charon.
+    pub(crate) fn runs_charon(&self, peer: PeerIndex) -> bool {
+        self.program(peer).is_some_and(|program| program.starts_with("Charon"))
+    }
+
+    /// Whether the peer has reported that it cannot do its duties.
+    pub fn says_unable(&self, peer: PeerIndex) -> bool {
+        self.get(peer).is_some_and(|report| report.is_able == Some(false))
+    }
+}
+
+/// As in `Phalanx 0.2.0 (0123abc)`. A peer chooses these texts, so they keep only what a version is made of.
+pub(crate) fn program(name: &str, version: &str, commit: &str) -> String {
+    let is_kept = |character: &char| character.is_ascii_alphanumeric() || ".-+".contains(*character);
+    let [name, version, commit] =
+        [name, version, commit].map(|text| text.chars().filter(is_kept).take(24).collect::<String>());
+    let commit = if commit.is_empty() || commit == "unknown" { String::new() } else { format!("({commit})") };
+    [name, version, commit].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_is_named_with_what_is_known_of_its_version_and_nothing_else() {
+        assert_eq!(program("Phalanx", "0.2.0", "0123abc"), "Phalanx 0.2.0 (0123abc)");
+        assert_eq!(program("Phalanx", "", "unknown"), "Phalanx");
+        assert_eq!(program("Charon", "v1\n<b>\u{1b} ok", ""), "Charon v1bok");
+    }
+}

@@ -1,0 +1,108 @@
+//! Facts of made-up clusters, for the tests of this crate and of those that show its results.
+
+use duty::BeaconNodeId;
+use duty::beacon_nodes::{
+    BeaconReport, Checkpoints, ClientCode, Clients, Condition, EndpointDetail, EndpointReport, Exposure,
+    Overview, Role, Side,
+};
+use eth::{Checkpoint, Epoch, Fork, Genesis, Preset, Root, Slot, Spec, Version};
+use qbft::PeerIndex;
+
+use crate::facts::{Age, Facts, NodeFacts, Tally, Wait};
+use crate::readiness::Readiness;
+use crate::validator_status::Stage;
+
+/// A chain with slots of 12 seconds and epochs of 8 slots, which begins at Unix time 0.
+pub fn spec() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 0,
+        genesis_validators_root: Root::ZERO,
+        genesis_fork_version: Version([0, 0, 0, 1]),
+    };
+    Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
+}
+
+/// A cluster of so many nodes in which all is well, seen from the first.
+pub fn healthy(nodes: usize) -> Facts {
+    let node = |position| NodeFacts {
+        operator: format!("operator {position}"),
+        is_connected: position > 0,
+        has_reported: position > 0,
+        signed: vec![(Slot(9), true)],
+        ..NodeFacts::default()
+    };
+    Facts {
+        now: 3_600,
+        needed: qbft::quorum(nodes),
+        nodes: (0..nodes).map(node).collect(),
+        beacon_nodes: vec![("http://one".to_owned(), Condition::Healthy)],
+        validators: 1,
+        active: 1,
+        stages: [(Stage::Active, None)].into_iter().collect(),
+        attestations: vec![tally(9, 1)],
+        ..Facts::default()
+    }
+}
+
+/// Lets these nodes wait after their start, as the first one sees it.
+pub fn restart(facts: &mut Facts, nodes: &[usize]) {
+    for position in nodes {
+        let node = &mut facts.nodes[*position];
+        node.age = Age::Waiting;
+        node.is_connected = *position > 0;
+        node.signed = vec![(Slot(9), false)];
+    }
+    if nodes.contains(&0) {
+        facts.readiness = Readiness::LedgerUnwitnessed;
+        facts.wait = Some(Wait::Ledger(Some(3_645)));
+    }
+}
+
+/// A duty of one validator.
+pub fn tally(slot: u64, succeeded: usize) -> Tally {
+    Tally { slot: Slot(slot), succeeded, expected: 1, ..Tally::default() }
+}
+
+/// A letter for each node.
+pub fn name(node: PeerIndex) -> String {
+    char::from(b'a' + node.0).to_string()
+}
+
+/// A cluster whose nodes each have one beacon node with these clients, such as `LHGE`. A node with an empty text sends no report.
+pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
+    let report = |letters: &&str| {
+        let &[a, b, c, d] = letters.as_bytes() else { return None };
+        let clients = Clients { consensus: ClientCode::new([a, b]), execution: ClientCode::new([c, d]) };
+        let endpoint = EndpointReport {
+            role: Role::Main,
+            clients,
+            condition: Condition::Healthy,
+            checkpoints: None,
+            is_trailing: false,
+        };
+        Some(BeaconReport { endpoints: vec![endpoint], two_clients, ..BeaconReport::default() })
+    };
+    let reports: Vec<_> = nodes.iter().map(report).collect();
+    Overview { exposure: Exposure::of(&reports, qbft::quorum(nodes.len())), reports, ..Overview::default() }
+}
+
+/// Three nodes with Lighthouse against one with Teku, as the first one sees it. Its beacon node is behind.
+pub fn in_trouble() -> Overview {
+    let mut overview = cluster(&["LHGE", "LHNM", "LHBU", "TKRH"], false);
+    let side = |root: u8, nodes: &[u8]| {
+        let at = |epoch| Checkpoint { epoch: Epoch(epoch), root: Root([root; 32]) };
+        let nodes: Vec<PeerIndex> = nodes.iter().copied().map(PeerIndex).collect();
+        let endpoints = nodes.iter().map(|node| (*node, BeaconNodeId(0))).collect();
+        Side { checkpoints: Checkpoints { source: at(8), target: at(9) }, nodes, endpoints }
+    };
+    overview.split = vec![side(1, &[0, 1, 2]), side(2, &[3])];
+    let own = &mut overview.reports[0].as_mut().expect("a report").endpoints[0];
+    own.condition = Condition::Behind;
+    overview.local = vec![EndpointDetail {
+        report: *own,
+        head_slot: Some(Slot(290)),
+        slots_behind: 10,
+        latency_ns: Some(12_500_000),
+    }];
+    overview
+}

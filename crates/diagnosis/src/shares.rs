@@ -1,0 +1,239 @@
+//! Describes each state of the key shares, with its next step. The status, the log and the alerts all show these texts.
+
+use change::lifecycle::{Remedy, SharesState};
+use cluster::utc_time;
+use eth::Epoch;
+use qbft::PeerIndex;
+
+use crate::words::{Advice, listed};
+
+/// For how many seconds a restored node may look for its new key shares before its operator has to act.
+const FETCH_PATIENCE_S: u64 = 300;
+
+const GIVE_UP: &str = "`phalanx slashing resume --no-new-shares`";
+
+const RESTORE: &str = "stop this node, move its directory away, and run `phalanx restore`";
+
+const BE_REPLACED: &str =
+    "Without one, ask the other operators to run `phalanx suggest replace-operator` for you";
+
+/// The state of the node's key shares, and what its next step depends on.
+#[derive(Clone, Debug, Default)]
+pub struct SharesFacts {
+    /// The state.
+    pub state: SharesState,
+    /// When the last epoch of the key shares ends, in Unix seconds.
+    pub end_s: u64,
+    /// The path to which the operator can copy another operator's new lock.
+    pub finished_lock: String,
+    /// For how many seconds a restored node has run that can open the parcel of its new key shares.
+    pub fetching_for_s: Option<u64>,
+    /// Whether this operator has ever given up a ceremony.
+    pub has_abandoned: bool,
+    /// Set if the node could not start with its next lock.
+    pub next_lock_failure: Option<NextLockFailure>,
+}
+
+/// A next lock that cannot be read or verified.
+#[derive(Clone, Debug)]
+pub struct NextLockFailure {
+    /// The error.
+    pub error: String,
+    /// The directory of that lock.
+    pub directory: String,
+}
+
+impl NextLockFailure {
+    /// What has happened, and how the node gets on.
+    pub fn advice(&self) -> Advice {
+        let NextLockFailure { error, directory } = self;
+        Advice::new(
+            format!(
+                "this node does not switch to its next lock, because it could not start with it: {error}"
+            ),
+            format!(
+                "put another operator's copy of the new cluster-lock.json into {directory}; the node then goes on by itself"
+            ),
+        )
+    }
+}
+
+/// The state of the key shares in words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SharesNotice {
+    /// What has happened, with the deadline, and what to do.
+    pub advice: Advice,
+    /// How much the notice matters while the shares still sign.
+    pub urgency: Urgency,
+}
+
+/// How much a [`SharesNotice`] matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// The node gets on by itself.
+    None,
+    /// The operator has probably planned the stop, and has to be ready for it.
+    Reminder,
+    /// The node stops unless the operator acts.
+    Alarm,
+}
+
+impl SharesFacts {
+    /// Whether the node was restored from a backup of older key shares, and is getting the new ones from a peer.
+    pub fn is_fetching(&self) -> bool {
+        let is_outdated = matches!(self.state, SharesState::Behind(_) | SharesState::Contradicted(_));
+        is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_PATIENCE_S)
+    }
+
+    /// The notice for the operator, or `None` if the key shares are current.
+    pub fn notice(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesNotice> {
+        let mut cause = self.cause(now, name)?;
+        let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.remedy(now)) {
+            _ if self.is_fetching() => (
+                Urgency::None,
+                "wait a few minutes: the node fetches its new key shares from a peer".to_owned(),
+            ),
+            (SharesState::HandingOver(_), Some(failure), _) => {
+                let failure = failure.advice();
+                cause.push_str(&format!(". But {}", failure.cause));
+                (Urgency::Alarm, failure.step)
+            }
+            (SharesState::Removed(_), ..) => {
+                (Urgency::None, "the node then puts them away, and stops for good".to_owned())
+            }
+            (_, _, None) => (Urgency::None, "the node switches to the new key shares by itself".to_owned()),
+            (_, _, Some(Remedy::RunNewNode)) => (Urgency::Reminder, self.step(Remedy::RunNewNode)),
+            (_, _, Some(remedy)) => (Urgency::Alarm, self.step(remedy)),
+        };
+        Some(SharesNotice { advice: Advice { cause, step }, urgency })
+    }
+
+    fn cause(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<String> {
+        let (event, last) = match &self.state {
+            SharesState::Current => return None,
+            SharesState::Contradicted(peers) => {
+                let names = listed(peers.iter().copied().map(name));
+                return Some(format!(
+                    "this node signs no attestation and no block, because it has met other key shares at {names}"
+                ));
+            }
+            SharesState::Promised(last) => ("the key ceremony has not made a new lock", last),
+            SharesState::LacksLock(last) => ("this node lacks the new lock of the key ceremony", last),
+            SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
+                ("the cluster is changed", last)
+            }
+            SharesState::Removed(last) => ("this operator leaves the cluster", last),
+            SharesState::Behind(last) => ("the cluster has got new key shares that this node lacks", last),
+        };
+        if now > *last {
+            return Some(format!("{event}, and the key shares of this node have expired with epoch {last}"));
+        }
+        Some(format!(
+            "{event}, and the key shares of this node expire after epoch {last}, at {}",
+            utc_time(self.end_s)
+        ))
+    }
+
+    /// `GIVE_UP` keeps the old key shares, which is safe only while the cluster uses them. So only a failed change leads to it.
+    fn step(&self, remedy: Remedy) -> String {
+        let finished_lock = &self.finished_lock;
+        let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };
+        match remedy {
+            Remedy::SettleCeremony => format!(
+                "ask every operator of the ceremony to bring its node back. If another operator has the new lock, copy it to \
+                 {finished_lock}. If no operator has it, all stop their nodes, run {GIVE_UP}, and start them again when all have"
+            ),
+            Remedy::CopyLock => format!(
+                "copy another operator's new cluster-lock.json to {finished_lock}. If that does not help, {RESTORE} with {backup}"
+            ),
+            Remedy::RunNewNode => "after `phalanx edit`, run the node of the new cluster lock, and stop this one once its shares have \
+                                   expired. If that command has failed, follow its message"
+                .to_owned(),
+            Remedy::Restore if self.has_abandoned => format!(
+                "if you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}. Otherwise \
+                 {RESTORE} with {backup}"
+            ),
+            Remedy::Restore => format!("unless you were removed, {RESTORE} with {backup}. {BE_REPLACED}"),
+            Remedy::AskPeers => format!(
+                "ask there whether the cluster was changed. If it was, {RESTORE} with {backup}. {BE_REPLACED}. If it was not, have \
+                 the outdated nodes stopped, and then restart this one"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LAST: Epoch = Epoch(9);
+
+    fn facts(state: SharesState) -> SharesFacts {
+        SharesFacts {
+            state,
+            end_s: 3_840,
+            finished_lock: "next/finished-lock.json".into(),
+            ..SharesFacts::default()
+        }
+    }
+
+    fn notice(facts: &SharesFacts, now: u64) -> SharesNotice {
+        facts.notice(Epoch(now), |peer| format!("operator {peer}")).expect("the shares are not current")
+    }
+
+    #[test]
+    fn each_stop_names_its_deadline_and_its_own_way_out() {
+        for (state, urgency, way_out) in [
+            (
+                SharesState::Promised(LAST),
+                Urgency::Alarm,
+                "all stop their nodes, run `phalanx slashing resume --no-new-shares`",
+            ),
+            (SharesState::LacksLock(LAST), Urgency::Alarm, "to next/finished-lock.json"),
+            (SharesState::PromisedElsewhere(LAST), Urgency::Reminder, "run the node of the new cluster lock"),
+            (SharesState::HandingOver(LAST), Urgency::None, "by itself"),
+            (SharesState::Removed(LAST), Urgency::None, "stops for good"),
+            (SharesState::Behind(LAST), Urgency::Alarm, "`phalanx restore`"),
+        ] {
+            let facts = facts(state);
+            let ahead = notice(&facts, 5);
+            assert!(
+                ahead.advice.cause.ends_with("expire after epoch 9, at 1970-01-01 01:04:00 UTC"),
+                "{ahead:?}"
+            );
+            assert!(ahead.urgency == urgency && ahead.advice.step.contains(way_out), "{ahead:?}");
+            let past = notice(&facts, 10).advice;
+            assert!(
+                past.cause.ends_with("have expired with epoch 9") && past.step == ahead.advice.step,
+                "{past:?}"
+            );
+        }
+        assert_eq!(facts(SharesState::Current).notice(Epoch(5), |_| String::new()), None);
+        let stopped = notice(&facts(SharesState::Contradicted(vec![PeerIndex(1), PeerIndex(2)])), 5);
+        assert!(stopped.advice.cause.ends_with("at operator 1 and operator 2"));
+        let mut damaged = facts(SharesState::HandingOver(LAST));
+        damaged.next_lock_failure =
+            Some(NextLockFailure { error: "it is cut".into(), directory: "next".into() });
+        assert_eq!(notice(&damaged, 5).urgency, Urgency::Alarm);
+    }
+
+    #[test]
+    fn a_restored_node_gets_five_minutes_to_fetch_its_new_key_shares() {
+        for state in [SharesState::Behind(LAST), SharesState::Contradicted(vec![PeerIndex(1)])] {
+            let after =
+                |seconds| notice(&SharesFacts { fetching_for_s: Some(seconds), ..facts(state.clone()) }, 20);
+            assert!(after(5).urgency == Urgency::None && !after(5).advice.step.contains("phalanx"));
+            assert!(
+                after(300).urgency == Urgency::Alarm && after(300).advice.step.contains("a newer backup")
+            );
+        }
+    }
+
+    #[test]
+    fn only_an_operator_who_has_abandoned_a_change_is_told_how_to_keep_ended_key_shares() {
+        for has_abandoned in [false, true] {
+            let told = notice(&SharesFacts { has_abandoned, ..facts(SharesState::Behind(LAST)) }, 20);
+            assert_eq!(told.advice.step.contains("--no-new-shares"), has_abandoned);
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Makes `/status.json` from a node's observations.
+
+mod beacon_nodes;
+pub(crate) mod outlook;
+
+use duty::{ClusterProtocol, Duty, DutyKind, Reason, Time};
+use eth::{Epoch, Slot, Spec};
+use qbft::PeerIndex;
+
+use self::outlook::Restart;
+use crate::explanation::readiness_text;
+use crate::facts::Facts;
+use crate::findings::backup_advice;
+use crate::gather::operators;
+use crate::history::{ChainValidator, History, Steps};
+use crate::identity::Identity;
+use crate::losses::TOO_FEW_NODES;
+use crate::observations::{Observations, program};
+use crate::protocol;
+use crate::status::{
+    BeaconNodes, DutyStatus, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Validator,
+};
+use crate::verdict::diagnose;
+
+/// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
+const LATE_PART: u64 = 12;
+
+const LEFT_OUT: &str = "It was published, but the chain does not include it. If it was published late, look at its time line and \
+                        at late operators; otherwise check that the beacon node is synced and has enough peers.";
+
+impl NodeStatus {
+    /// The status of the node at position `me`, without the list of its validators.
+    pub fn of(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> NodeStatus {
+        let facts = Facts::gather(identity, me, observed, now, spec);
+        let verdict = diagnose(&facts);
+        let operators = operators(identity, me, observed);
+        let slot = spec.slot_at_ns(now.0);
+        let mut peers = peers(identity, me, observed, slot, spec.slot_duration_ms);
+        if let Some(own) = peers.get_mut(me) {
+            own.program = Some(program("Phalanx", &identity.version, &identity.git_hash));
+            own.lock_hash = Some(identity.lock_hash);
+            own.is_able = observed.is_able(now, spec, identity.validators);
+            own.has_backup = Some(observed.has_backup);
+        }
+        let mut beacon_nodes = BeaconNodes::of(observed, &operators);
+        if verdict.margin.able + verdict.margin.starting < verdict.margin.nodes
+            && let Some(beacon_nodes) = &mut beacon_nodes
+        {
+            beacon_nodes.note_failed_nodes();
+        }
+        let mut duties = Vec::new();
+        for (duty, steps) in observed.history.duties.iter().rev() {
+            let mut status = duty_status(*duty, steps, slot, &observed.history, identity, &operators);
+            if status.outcome == Outcome::Missed && observed.outages.covers(duty.slot, spec) {
+                status.cause = Some(TOO_FEW_NODES.to_owned());
+            }
+            // Proposer preferences are done long before their slot, and have no place in its time line unless they were missed.
+            if duty.kind != DutyKind::ProposerPreferences || status.outcome == Outcome::Missed {
+                duties.push(status);
+            }
+        }
+        NodeStatus {
+            node: Node {
+                name: identity.peer_name.clone(),
+                operator: Some(facts.operator(me)),
+                version: identity.version.clone(),
+                commit: identity.git_hash.clone(),
+                network: identity.network.clone(),
+                cluster: identity.cluster.clone(),
+                is_in_fleet: identity.is_in_fleet,
+                threshold: identity.threshold,
+            },
+            ready: Ready {
+                code: facts.readiness as i64,
+                is_ready: facts.readiness.is_ready(),
+                text: readiness_text(&facts),
+            },
+            slot,
+            epoch: facts.epoch.0,
+            slots_per_epoch: spec.slots_per_epoch,
+            slot_ms: spec.slot_duration_ms,
+            genesis_time: spec.genesis.genesis_time,
+            validators: None,
+            changes: facts.changes,
+            backup_due: facts.backup_need.map(|need| backup_advice(need).sentences()),
+            former_shares: observed.former_shares.clone(),
+            recovery: observed.recovery.clone(),
+            peers,
+            protocol: observed.protocol.as_ref().map(|used| Protocol::of(used, identity, &operators)),
+            beacon_nodes,
+            next: Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, me)),
+            duties,
+            verdict,
+        }
+    }
+
+    /// Adds the list of the validators on the chain, which is all that grows with their number.
+    pub fn list_validators(&mut self, validators: &[ChainValidator]) {
+        let listed = |validator: &ChainValidator| {
+            let status =
+                if validator.has_activated(Epoch(self.epoch)) { "active_ongoing" } else { validator.status };
+            Validator {
+                index: validator.index,
+                key: validator.key.to_string(),
+                status: status.to_owned(),
+                balance_gwei: validator.balance_gwei,
+                is_slashed: validator.is_slashed,
+            }
+        };
+        self.validators = Some(validators.iter().map(listed).collect());
+    }
+}
+
+impl Protocol {
+    fn of(used: &ClusterProtocol, identity: &Identity, operators: &[String]) -> Protocol {
+        let name = |node| name_of(&identity.peers, node);
+        let mut lines = vec![format!("The cluster uses {}.", protocol::title(used))];
+        lines.extend(protocol::remedies(used, |node| name_of(operators, node)));
+        Protocol {
+            name: String::from(if protocol::is_fast(used) { "fast" } else { "charon" }),
+            old_peers: used.old_peers.iter().copied().map(name).collect(),
+            full_block_nodes: used.full_block_nodes.iter().copied().map(name).collect(),
+            lines,
+        }
+    }
+}
+
+fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, slot_ms: u64) -> Vec<Peer> {
+    // Of a duty that nobody signed, or that is being signed, no peer is missing.
+    let past = observed.history.duties.iter().filter(|(duty, _)| duty.slot < slot).map(|(_, steps)| steps);
+    let counted: Vec<&Steps> =
+        past.filter(|steps| !steps.signers.is_empty() && !steps.are_peers_excused).collect();
+    let mut peers = Vec::new();
+    for (index, operator) in (0..=u8::MAX).map(PeerIndex).zip(operators(identity, me, observed)) {
+        let delays: Vec<i64> = counted.iter().filter_map(|steps| steps.delay_of(index.0)).collect();
+        let mut peer = Peer {
+            name: name_of(&identity.peers, index),
+            operator: Some(operator),
+            program: observed.peers.program(index),
+            is_me: usize::from(index.0) == me,
+            is_connected: observed.connected.contains(&index),
+            signed: delays.len(),
+            expected: counted.len(),
+            late: delays.iter().filter(|delay| **delay > (slot_ms / LATE_PART) as i64).count(),
+            ..Peer::default()
+        };
+        peer.trouble = trouble(&peer).map(str::to_owned);
+        if let Some(report) = observed.peers.get(index) {
+            let awaits_our_lock =
+                report.lock_hash != identity.lock_hash && report.next_lock_hash == Some(identity.lock_hash);
+            peer.is_switching =
+                peer.is_connected && awaits_our_lock && !observed.other_locks.contains(&index);
+            peer.lock_hash = Some(report.lock_hash);
+            peer.is_able = report.is_able;
+            peer.has_backup = report.has_backup;
+        }
+        peers.push(peer);
+    }
+    peers
+}
+
+fn trouble(peer: &Peer) -> Option<&'static str> {
+    if !peer.is_me && !peer.is_connected {
+        Some("not connected")
+    } else if 4 * peer.signed < 3 * peer.expected {
+        Some("misses duties")
+    } else if 4 * peer.late > peer.signed {
+        Some("late")
+    } else {
+        None
+    }
+}
+
+fn name_of(names: &[String], node: PeerIndex) -> String {
+    names.get(usize::from(node.0)).cloned().unwrap_or_default()
+}
+
+fn duty_status(
+    duty: Duty,
+    steps: &Steps,
+    now: Slot,
+    history: &History,
+    identity: &Identity,
+    operators: &[String],
+) -> DutyStatus {
+    let has_leader_failed = steps.missed.contains(&Reason::LeaderDidNotPublish);
+    let failed_leader = if has_leader_failed { history.leader_of_block(duty.slot) } else { None };
+    // A node that has just started may publish for validators before it knows their duties.
+    let done = steps.done.min(steps.expected);
+    DutyStatus {
+        slot: duty.slot,
+        kind: duty.kind.name().to_owned(),
+        outcome: steps.outcome(duty.slot, now),
+        fetched: steps.fetched,
+        decided: steps.decided,
+        round: steps.round,
+        signed: steps.signed,
+        complete: steps.complete,
+        published: steps.published,
+        expected: steps.expected,
+        done,
+        missed: steps.missed.iter().map(|reason| reason.code().to_owned()).collect(),
+        signers: steps.signers.clone(),
+        signed_by: steps.signed_by.clone(),
+        included: Some(steps.inclusion.included.min(done)),
+        included_in: steps.inclusion.included_in,
+        left_out: Some(steps.inclusion.left_out),
+        left_out_remedy: if steps.inclusion.left_out > 0 { Some(LEFT_OUT.to_owned()) } else { None },
+        cause: None,
+        reasons: steps
+            .missed
+            .iter()
+            .map(|reason| (reason.code().to_owned(), reason.text_for(duty.kind).to_owned()))
+            .collect(),
+        failed_leader: failed_leader.map(|leader| name_of(&identity.peers, leader)),
+        failed_operator: failed_leader.map(|leader| name_of(operators, leader)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_that_are_late_silent_or_gone_are_named() {
+        let identity = Identity { peers: vec![String::new(); 5], ..Identity::default() };
+        let signed_by = std::collections::BTreeMap::from([(0, 4_000), (1, 4_900), (2, 6_000)]);
+        let steps = Steps { signers: signed_by.keys().copied().collect(), signed_by, ..Steps::default() };
+        let mut observed = Observations::new(0, Time(0));
+        observed.history.duties.insert(Duty::new(Slot(7), DutyKind::Attester), steps);
+        observed.connected = [1, 2, 3].map(PeerIndex).into();
+        let peers = peers(&identity, 0, &observed, Slot(8), 12_000);
+        let troubles: Vec<_> = peers.iter().map(|peer| peer.trouble.as_deref()).collect();
+        assert_eq!(troubles, [None, None, Some("late"), Some("misses duties"), Some("not connected")]);
+    }
+
+    #[test]
+    fn the_protocol_names_who_holds_the_cluster_back_and_the_remedy() {
+        let identity = Identity { peers: ["a", "b", "<c>"].map(String::from).into(), ..Identity::default() };
+        let operators = operators(&identity, 0, &Observations::new(0, Time(0)));
+        let shown = |used| serde_json::to_value(Protocol::of(&used, &identity, &operators)).expect("JSON");
+        let lines = ["The cluster uses the fast protocol."];
+        assert_eq!(
+            shown(ClusterProtocol::default()),
+            serde_json::json!({ "name": "fast", "old_peers": [], "full_block_nodes": [], "lines": lines })
+        );
+        let lines = [
+            "The cluster uses Charon's protocol.",
+            "Charon or an earlier Phalanx runs at: operator 1 (b), operator 2 (<c>). Ask for an upgrade there; the cluster then \
+             changes to the fast protocol by itself.",
+            "Full blocks are required by: operator 0 (a). Blocks with many blobs may be late. Remove --full-blocks there once the \
+             validator client signs blinded blocks.",
+        ];
+        assert_eq!(
+            shown(ClusterProtocol {
+                old_peers: vec![PeerIndex(1), PeerIndex(2)],
+                full_block_nodes: vec![PeerIndex(0)]
+            }),
+            serde_json::json!({ "name": "charon", "old_peers": ["b", "<c>"], "full_block_nodes": ["a"], "lines": lines })
+        );
+    }
+
+    #[test]
+    fn no_more_is_done_or_included_than_was_expected() {
+        let inclusion = crate::history::Inclusion { included: 3, ..Default::default() };
+        let steps = Steps { expected: 2, done: 3, inclusion, ..Steps::default() };
+        let duty = Duty::new(Slot(7), DutyKind::Attester);
+        let shown = duty_status(duty, &steps, Slot(9), &History::default(), &Identity::default(), &[]);
+        assert_eq!((shown.done, shown.included), (2, Some(2)));
+    }
+
+    #[test]
+    fn a_leader_is_named_only_if_it_did_not_publish() {
+        let identity = Identity { peers: ["a", "b"].map(String::from).into(), ..Identity::default() };
+        let [block, payload] = [DutyKind::Proposer, DutyKind::Payload].map(|kind| Duty::new(Slot(7), kind));
+        let led = Steps { leader: Some(PeerIndex(1)), ..Steps::default() };
+        let known = History { duties: [(block, led)].into(), ..History::default() };
+        for (reason, leader) in [(Reason::LeaderDidNotPublish, Some("b")), (Reason::PartialsMissing, None)] {
+            let steps = Steps { missed: [reason].into(), ..Steps::default() };
+            assert_eq!(
+                duty_status(payload, &steps, Slot(9), &known, &identity, &[]).failed_leader.as_deref(),
+                leader
+            );
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The beacon nodes in the state of a node: its own, each operator's clients, a split, and the cluster's exposure.
+
+use duty::beacon_nodes::{BeaconReport, Condition, EndpointDetail, EndpointReport, Harm};
+use qbft::PeerIndex;
+
+use crate::beacon_nodes as words;
+use crate::observations::Observations;
+use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode};
+
+impl BeaconNodes {
+    /// `None` until the engine has reviewed the beacon nodes, which it does within a slot of its start.
+    pub(super) fn of(observed: &Observations, peers: &[String]) -> Option<BeaconNodes> {
+        let overview = observed.beacon_overview.as_ref()?;
+        let name = |node: PeerIndex| peers.get(usize::from(node.0)).cloned().unwrap_or_default();
+        let operator = |(name, report): (&String, &Option<BeaconReport>)| OperatorClients {
+            name: name.clone(),
+            clients: report.iter().flat_map(|report| &report.endpoints).map(words::endpoint).collect(),
+        };
+        Some(BeaconNodes {
+            own: observed.beacon_endpoints.iter().cloned().zip(&overview.local).map(own).collect(),
+            operators: peers.iter().zip(&overview.reports).map(operator).collect(),
+            split: words::split(overview, name),
+            exposure: Exposure {
+                harm: match overview.exposure.harm() {
+                    Harm::Nothing => status::Harm::Nothing,
+                    Harm::Stop => status::Harm::Stop,
+                    Harm::WrongFork => status::Harm::WrongFork,
+                },
+                unknown: overview.exposure.unknown.iter().copied().map(name).collect(),
+                lacks_second_client: overview.exposure.lacks_second_client,
+                lines: words::exposure(overview, name),
+            },
+        })
+    }
+
+    /// Takes back the promise that no bug can stop the cluster. It holds only while all nodes work.
+    pub(super) fn note_failed_nodes(&mut self) {
+        for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
+            words::NO_WRONG_FORK.clone_into(line);
+        }
+    }
+}
+
+fn own((name, detail): (String, &EndpointDetail)) -> OwnBeaconNode {
+    let EndpointReport { role, clients, condition, .. } = detail.report;
+    let role = role.name().to_owned();
+    let clients = words::clients(clients);
+    let text = words::condition(condition).to_owned();
+    let remedy = words::remedy(condition).map(str::to_owned);
+    // Nobody asks an idle spare, so its last head says nothing.
+    let is_head_known = detail.head_slot.is_some() && condition != Condition::Idle;
+    let slots_behind = if is_head_known { Some(detail.slots_behind) } else { None };
+    let latency_ms = detail.latency_ns.map(|latency| latency / 1_000_000);
+    let notes = [
+        slots_behind.filter(|slots| *slots > 1).map(|slots| format!(", {slots} slots behind")),
+        latency_ms.map(|ms| format!(", answers in {ms} ms")),
+        remedy.as_ref().map(|remedy| format!(". {remedy}")),
+    ];
+    let line = format!("{role}, {clients}, {text}{}", notes.into_iter().flatten().collect::<String>());
+    OwnBeaconNode {
+        name,
+        role,
+        clients,
+        condition: condition.name().to_owned(),
+        text,
+        remedy,
+        slots_behind,
+        latency_ms,
+        line,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::samples::{in_trouble, name};
+
+    #[test]
+    fn the_state_has_the_beacon_nodes_once_they_were_reviewed() {
+        let (mut status, overview) = (Observations::new(0, duty::Time(0)), in_trouble());
+        let peers = ["a", "b", "c", "d"].map(String::from);
+        status.beacon_endpoints = vec!["one".to_owned()];
+        assert!(BeaconNodes::of(&status, &peers).is_none());
+        status.beacon_overview = Some(overview.clone().into());
+        let remedy = "Check its execution client and its peers, even if it calls itself synced.";
+        let operator = |name, clients| json!({ "name": name, "clients": [clients] });
+        assert_eq!(
+            serde_json::to_value(BeaconNodes::of(&status, &peers)).expect("JSON"),
+            json!({
+                "own": [{
+                    "name": "one", "role": "main", "clients": "Lighthouse + Geth", "condition": "behind", "text": "behind the chain",
+                    "remedy": remedy, "slots_behind": 10, "latency_ms": 12,
+                    "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, answers in 12 ms. {remedy}"),
+                }],
+                "operators": [
+                    operator("a", "Lighthouse + Geth (behind the chain)"),
+                    operator("b", "Lighthouse + Nethermind"),
+                    operator("c", "Lighthouse + Besu"),
+                    operator("d", "Teku + Reth"),
+                ],
+                "split": words::split(&overview, name),
+                "exposure": {
+                    "harm": "wrong_fork", "unknown": [], "lacks_second_client": false, "lines": words::exposure(&overview, name),
+                },
+            })
+        );
+    }
+}

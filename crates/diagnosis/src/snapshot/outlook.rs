@@ -1,0 +1,157 @@
+//! What comes next, and for how long a restart costs nothing.
+
+use eth::{Epoch, Slot, Spec, ValidatorIndex};
+
+use crate::history::History;
+use crate::status::{Margin, NodeState, Outcome, Outlook, Subject, Verdict};
+
+/// Slots that are searched for the next duty.
+const AHEAD: u64 = 64;
+/// Proposals that are put into words.
+const NAMED: usize = 3;
+
+/// What the restart of one node does to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Restart {
+    Survived,
+    /// It stops the cluster, because other nodes are missing.
+    Stops,
+    /// The cluster always needs this node, so there is no better time than between two duties.
+    AlwaysStops,
+}
+
+impl Restart {
+    /// What a restart of the node at position `me` would do. `None` while no duty succeeds.
+    pub(crate) fn of(verdict: &Verdict, me: usize) -> Option<Restart> {
+        if verdict.is_working != Some(true) {
+            return None;
+        }
+        let Margin { nodes, able, needed, .. } = verdict.margin;
+        let is_able = verdict.nodes.get(me).is_some_and(|node| node.state == NodeState::Able);
+        if able - usize::from(is_able) >= needed && !verdict.has(Subject::Relaying) {
+            Some(Restart::Survived)
+        } else if able == nodes {
+            Some(Restart::AlwaysStops)
+        } else {
+            Some(Restart::Stops)
+        }
+    }
+}
+
+impl Outlook {
+    /// While no duty succeeds, nothing is said of a restart: that it costs nothing would read like good news.
+    pub(super) fn of(history: &History, slot: Slot, spec: &Spec, restart: Option<Restart>) -> Outlook {
+        let planned = history.planned.values().flat_map(|planned| planned.proposals.iter().copied());
+        let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
+        proposals.sort_unstable();
+        let time = |slots: u64| cluster::words::duration(slots * spec.slot_duration_ms / 1000);
+        let proposal = |(at, validator): &(Slot, ValidatorIndex)| {
+            format!("Validator {validator} proposes in slot {at}, within {}", time(at.0 - slot.0))
+        };
+        let mut lines: Vec<String> = proposals.iter().take(NAMED).map(proposal).collect();
+        match proposals.len() {
+            0 => lines.push("No proposal is known".to_owned()),
+            all if all > NAMED => lines.push(format!("{all} proposals are known in all")),
+            _ => {}
+        }
+        let epoch = spec.epoch_of(slot);
+        let sync_members = sync_members_in(history, epoch);
+        match (sync_members, sync_members_in(history, Epoch(epoch.0 + 1))) {
+            (0, 0) => {}
+            (0, next) => {
+                lines.push(format!("Validators in the sync committee from the next epoch on: {next}"))
+            }
+            (now, _) => lines.push(format!("Validators in the sync committee: {now}")),
+        }
+        let quiet_slots = if restart == Some(Restart::Stops) { 0 } else { quiet_slots(history, slot, spec) };
+        lines.extend(restart.map(|restart| match (restart, quiet_slots) {
+            (Restart::Stops, _) => "Do not restart: the cluster would stop".to_owned(),
+            (Restart::AlwaysStops, 0) => "A restart stops this cluster, and now may cost a duty".to_owned(),
+            (Restart::AlwaysStops, slots) => {
+                format!("A restart stops this cluster, but no duty is due for {}", time(slots))
+            }
+            (Restart::Survived, 0) => "A restart now may cost a duty".to_owned(),
+            (Restart::Survived, slots) => format!("A restart now costs nothing for {}", time(slots)),
+        }));
+        Outlook { proposals, sync_members, quiet_slots, lines }
+    }
+}
+
+fn sync_members_in(history: &History, epoch: Epoch) -> usize {
+    history.planned.get(&epoch).map_or(0, |planned| planned.sync_members)
+}
+
+fn quiet_slots(history: &History, now: Slot, spec: &Spec) -> u64 {
+    if history
+        .duties
+        .iter()
+        .any(|(duty, steps)| duty.slot <= now && steps.outcome(duty.slot, now) == Outcome::Open)
+    {
+        return 0;
+    }
+    let is_quiet = |slot: &Slot| {
+        let Some(planned) = history.planned.get(&spec.epoch_of(*slot)) else { return false };
+        planned.unknown.is_empty()
+            && planned.sync_members == 0
+            // A sync committee first signs in the slot before its period.
+            && sync_members_in(history, spec.epoch_of(Slot(slot.0 + 1))) == 0
+            && !planned.proposals.iter().any(|(at, _)| at == slot)
+            && !planned.attesting.contains(slot)
+            && !planned.payload_votes.contains(slot)
+    };
+    // The current slot has to be quiet too, but little may be left of it.
+    ((now.0..=now.0 + AHEAD).map(Slot).take_while(is_quiet).count() as u64).saturating_sub(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::GroupKey;
+    use duty::{Duty, DutyKind, EpochDuties, Input, Notice, PayloadMember, Time};
+    use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
+
+    use super::*;
+
+    #[test]
+    fn a_restart_is_free_only_while_no_duty_is_due_under_way_or_unknown() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
+        };
+        let (spec, history) = (
+            Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Gloas),
+            std::cell::RefCell::new(History::default()),
+        );
+        let key = GroupKey(PublicKeyBytes([7; 48]));
+        let tell = |payload_committee, unknown: DutyKind| {
+            let duties = EpochDuties {
+                epoch: Epoch(0),
+                attester_dependent_root: Root::ZERO,
+                attesters: Vec::new(),
+                proposer_dependent_root: Root::ZERO,
+                proposers: Vec::new(),
+                sync_members: Vec::new(),
+                payload_committee,
+                validators: [].into(),
+                unknown: [unknown].into(),
+            };
+            history.borrow_mut().happened(&Input::Resolved(duties), Time(0), &spec);
+        };
+        let at = |slot| Outlook::of(&history.borrow(), Slot(slot), &spec, Some(Restart::Survived));
+        tell(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
+        assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
+        tell(Vec::new(), DutyKind::PayloadAttestation);
+        assert_eq!([5, 19, 20, 21].map(|slot| at(slot).quiet_slots), [14, 0, 0, 10]);
+        assert_eq!(
+            at(5).lines[1],
+            "A restart now costs nothing for 2 minutes",
+            "168 seconds are not 3 minutes"
+        );
+        assert_eq!(Outlook::of(&history.borrow(), Slot(5), &spec, None).lines, ["No proposal is known"]);
+        let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops));
+        assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
+        let duty = Duty::new(Slot(4), DutyKind::Attester);
+        history.borrow_mut().noticed(&Notice::Expected { duty, key }, qbft::PeerIndex(0), Time(0), &spec);
+        assert_eq!(at(5).quiet_slots, 0, "the vote of the slot before is not published yet");
+    }
+}

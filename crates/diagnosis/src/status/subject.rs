@@ -1,0 +1,194 @@
+//! What a finding is about. Programs know findings and alerts by the names of these subjects, so the names never change.
+
+use duty::DutyKind;
+use serde::{Deserialize, Serialize};
+
+use crate::risk::{Lapse, Risk, StoredFile};
+
+/// What a finding is about. Peers and beacon nodes go by their positions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", from = "String")]
+pub enum Subject {
+    /// The brake holds this node.
+    Brake,
+    /// A validator is slashed.
+    Slashed,
+    /// This node's lock may be outdated.
+    OwnLock,
+    /// The key shares are going to end, and the node has no others.
+    SharesEnd,
+    /// Too few nodes can work.
+    Standstill,
+    /// This node cannot do its duties.
+    NotReady,
+    /// The beacon nodes have split.
+    Split,
+    /// The two-client rule keeps a node from attesting.
+    TwoClientRule,
+    /// The chain does not finalize.
+    Finality,
+    /// This node's quorum depends on one peer or relay.
+    Relayed,
+    /// The quorum of the others depends on this node.
+    Relaying,
+    /// Attestations or blocks of the last epochs were missed.
+    Duties,
+    /// The chain pays much less than it could.
+    Rewards,
+    /// A block has not paid its fees.
+    Fees,
+    /// Blocks are built without the builders' bids.
+    Bids,
+    /// A scheduled fork needs a newer release.
+    Fork,
+    /// The beacon nodes disagree about a fork.
+    ForkSchedule,
+    /// Something costs money from Gloas on.
+    Gloas,
+    /// A signed exit does not reach the chain.
+    Exit,
+    /// The disk is filling up.
+    Disk,
+    /// A suggestion waits for this operator.
+    Approval,
+    /// A backup is due.
+    Backup,
+    /// A validator lacks its deposit.
+    Deposit,
+    /// A peer cannot work.
+    Peer(usize),
+    /// A node does not sign.
+    PeerSigning(usize),
+    /// One of this node's beacon nodes is not healthy.
+    BeaconNode(usize),
+    /// A healthy beacon node fails to do something.
+    Lapse(Lapse),
+    /// Duties of this kind are being missed.
+    Loss(DutyKind),
+    /// A lasting risk.
+    Risk(Risk),
+    /// A subject that only another release knows.
+    #[default]
+    Unknown,
+}
+
+/// Every subject with its name.
+fn names(position: usize) -> [(Subject, &'static str); 48] {
+    [
+        (Subject::Brake, "brake"),
+        (Subject::Slashed, "slashed"),
+        (Subject::OwnLock, "lock"),
+        (Subject::SharesEnd, "shares_end"),
+        (Subject::Standstill, "standstill"),
+        (Subject::NotReady, "not_ready"),
+        (Subject::Split, "split"),
+        (Subject::TwoClientRule, "two_client_rule"),
+        (Subject::Finality, "finality"),
+        (Subject::Relayed, "relayed"),
+        (Subject::Relaying, "relaying"),
+        (Subject::Duties, "duties"),
+        (Subject::Rewards, "rewards"),
+        (Subject::Fees, "fees"),
+        (Subject::Bids, "bids"),
+        (Subject::Fork, "fork"),
+        (Subject::ForkSchedule, "fork_schedule"),
+        (Subject::Gloas, "gloas"),
+        (Subject::Exit, "exit"),
+        (Subject::Disk, "disk"),
+        (Subject::Approval, "approval"),
+        (Subject::Backup, "backup"),
+        (Subject::Deposit, "deposit"),
+        (Subject::Peer(position), "node"),
+        (Subject::PeerSigning(position), "signing"),
+        (Subject::BeaconNode(position), "beacon_node"),
+        (Subject::Lapse(Lapse::Events(position)), "events"),
+        (Subject::Lapse(Lapse::FeeRecipients(position)), "fee_recipients"),
+        (Subject::Lapse(Lapse::Registrations), "registrations"),
+        (Subject::Loss(DutyKind::Proposer), "blocks"),
+        (Subject::Loss(DutyKind::Payload), "payloads"),
+        (Subject::Loss(DutyKind::SyncMessage), "sync_messages"),
+        (Subject::Loss(DutyKind::Attester), "votes"),
+        (Subject::Loss(DutyKind::ProposerPreferences), "preferences"),
+        (Subject::Loss(DutyKind::PayloadAttestation), "payload_votes"),
+        (Subject::Loss(DutyKind::Aggregator), "aggregates"),
+        (Subject::Loss(DutyKind::SyncContribution), "contributions"),
+        (Subject::Risk(Risk::OtherClient), "other_client"),
+        (Subject::Risk(Risk::ForeignBlock), "foreign_block"),
+        (Subject::Risk(Risk::SecondNode), "second_node"),
+        (Subject::Risk(Risk::PeerRunsTwice(position)), "runs_twice"),
+        (Subject::Risk(Risk::WrongSignatures(position)), "wrong_signatures"),
+        (Subject::Risk(Risk::Keymanager), "keymanager"),
+        (Subject::Risk(Risk::RemoteSigner(position)), "remote_signer"),
+        (Subject::Risk(Risk::Unstored(StoredFile::Brake)), "brake_file"),
+        (Subject::Risk(Risk::Unstored(StoredFile::Watermarks)), "watermarks_file"),
+        (Subject::Risk(Risk::Unstored(StoredFile::Suggestions)), "suggestions_file"),
+        (Subject::Risk(Risk::AlertUndelivered(position)), "receiver"),
+    ]
+}
+
+impl Subject {
+    /// Its name, without a position.
+    pub fn name(self) -> &'static str {
+        let names = names(self.position().unwrap_or(0));
+        names.into_iter().find(|(subject, _)| *subject == self).map_or("unknown", |(_, name)| name)
+    }
+
+    fn position(self) -> Option<usize> {
+        match self {
+            Subject::Peer(position)
+            | Subject::PeerSigning(position)
+            | Subject::BeaconNode(position)
+            | Subject::Lapse(Lapse::Events(position) | Lapse::FeeRecipients(position))
+            | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position))
+            | Subject::Risk(Risk::RemoteSigner(position) | Risk::AlertUndelivered(position)) => {
+                Some(position)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl From<Subject> for String {
+    fn from(subject: Subject) -> String {
+        match subject.position() {
+            Some(position) => format!("{}/{position}", subject.name()),
+            None => subject.name().to_owned(),
+        }
+    }
+}
+
+impl From<String> for Subject {
+    fn from(key: String) -> Subject {
+        let (wanted, position) = key.split_once('/').unwrap_or((&key, "0"));
+        let Ok(position) = position.parse() else { return Subject::Unknown };
+        names(position)
+            .into_iter()
+            .find(|(_, name)| *name == wanted)
+            .map_or(Subject::Unknown, |(subject, _)| subject)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_subject_is_read_as_it_is_written() {
+        for (subject, _) in names(3) {
+            assert_eq!(Subject::from(String::from(subject)), subject);
+        }
+        for key in ["of_a_later_release", "node/x", ""] {
+            assert_eq!(Subject::from(key.to_owned()), Subject::Unknown);
+        }
+    }
+
+    #[test]
+    fn the_keys_of_released_nodes_are_known() {
+        let released = "brake slashed lock shares_end standstill not_ready split node/2 signing/2 relayed relaying duties fees \
+            beacon_node/1 events/1 fee_recipients/1 registrations bids gloas fork fork_schedule blocks payloads sync_messages votes \
+            preferences payload_votes aggregates contributions";
+        for key in released.split(' ') {
+            assert_eq!(String::from(Subject::from(key.to_owned())), key);
+        }
+    }
+}

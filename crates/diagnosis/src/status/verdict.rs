@@ -1,0 +1,197 @@
+//! The result of the diagnosis.
+
+use serde::{Deserialize, Serialize};
+
+use super::subject::Subject;
+use crate::words::sentence;
+
+/// Whether the validators are safe and earning. The first release has only a level, a title and a detail.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Verdict {
+    /// How well the cluster stands.
+    pub level: Level,
+    /// What the cluster does.
+    pub state: ClusterState,
+    /// The verdict in one line.
+    pub title: String,
+    /// What lies behind the title, one fact in each line.
+    pub facts: Vec<String>,
+    /// The remedies, the most urgent first. Commands of earlier releases show these in place of the findings.
+    pub advice: Vec<String>,
+    /// The validators and their attestations in one line, which commands of the first releases show.
+    pub detail: String,
+    /// Whether this node is ready, and has enough peers to do its duties.
+    pub is_working: Option<bool>,
+    /// How far the cluster is from standing still.
+    pub margin: Margin,
+    /// All nodes, in the operators' order.
+    pub nodes: Vec<NodeVerdict>,
+    /// What is wrong, the costliest first.
+    pub troubles: Vec<Finding>,
+    /// What waits for the operator although nothing is wrong, such as an approval or a backup. `None` up to release 0.5.0.
+    pub tasks: Option<Vec<Finding>>,
+}
+
+impl Verdict {
+    /// The findings whose steps the operator should take, in that order.
+    pub fn to_do(&self) -> impl Iterator<Item = &Finding> {
+        self.troubles.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
+    }
+
+    /// Whether one of the troubles has this subject.
+    pub fn has(&self, subject: Subject) -> bool {
+        self.troubles.iter().any(|trouble| trouble.key == subject)
+    }
+
+    /// Whether the node's key shares are going to end unless the operator acts.
+    pub fn has_stop_ahead(&self) -> bool {
+        self.troubles.iter().any(|trouble| trouble.key == Subject::SharesEnd && trouble.level == Level::Wrong)
+    }
+}
+
+/// Something that loses money, or puts it at risk. Releases up to 0.5.0 tell only its key, level, title and remedy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Finding {
+    /// What it is about.
+    pub key: Subject,
+    /// How much it matters.
+    pub level: Level,
+    /// The finding in one line.
+    pub title: String,
+    /// Why it has happened, as far as this node can tell.
+    pub cause: String,
+    /// What it costs.
+    pub consequence: String,
+    /// What the operator does next.
+    pub step: String,
+    /// What follows the title in an alert: the cause, unless the title names it, and the step.
+    pub remedy: String,
+    /// Whether the step of another finding also ends this one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_symptom: bool,
+}
+
+impl Finding {
+    /// A finding whose title names its cause.
+    pub(crate) fn new(key: Subject, level: Level, title: &str, consequence: &str, step: &str) -> Finding {
+        Finding {
+            key,
+            level,
+            title: title.to_owned(),
+            cause: sentence(title),
+            consequence: consequence.to_owned(),
+            step: sentence(step),
+            remedy: sentence(step),
+            is_symptom: false,
+        }
+    }
+
+    /// The same finding, with a cause that its title does not name.
+    pub(crate) fn because(mut self, cause: &str) -> Finding {
+        self.cause = sentence(cause);
+        self.remedy = format!("{} {}", self.cause, self.step);
+        self
+    }
+
+    pub(crate) fn replace_step(&mut self, step: String) {
+        self.remedy = self.remedy.replace(&self.step, &step);
+        self.step = step;
+    }
+}
+
+/// How much something matters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", from = "String")]
+pub enum Level {
+    /// Nothing has to be done.
+    Good,
+    /// A warning. A level that only another release knows counts as one too.
+    #[default]
+    Poor,
+    /// An alarm.
+    Wrong,
+}
+
+impl From<String> for Level {
+    fn from(name: String) -> Level {
+        match name.as_str() {
+            "good" => Level::Good,
+            "wrong" => Level::Wrong,
+            _ => Level::Poor,
+        }
+    }
+}
+
+/// What the cluster does, as far as this node can tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ClusterState {
+    /// This node, or a peer that the cluster needs, waits after its start.
+    Starting,
+    /// It could work, and has no duty yet or any more.
+    Idle,
+    /// It does its duties.
+    Working,
+    /// This node is not ready, or the cluster stands still.
+    Stopped,
+    /// A state that only another release knows.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// How far the cluster is from standing still.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Margin {
+    /// All nodes.
+    pub nodes: usize,
+    /// The nodes on which the cluster can count.
+    pub able: usize,
+    /// The nodes that will be able without anybody's doing.
+    pub starting: usize,
+    /// How many nodes a signature needs.
+    pub needed: usize,
+    /// The same in words.
+    pub text: String,
+}
+
+/// The verdict on one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeVerdict {
+    /// Its operator.
+    pub operator: String,
+    /// Whether the cluster can count on it.
+    pub state: NodeState,
+    /// The state in words that follow the operator's name.
+    pub text: String,
+}
+
+/// Whether the cluster can count on a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeState {
+    /// It can.
+    Able,
+    /// It has just started and may not sign yet, or this node has and is still connecting to it.
+    Starting,
+    /// This node has no connection to it.
+    Disconnected,
+    /// It runs another cluster lock, so it or this node lacks key shares.
+    OtherLock,
+    /// Its connection is open, but it answers no pings.
+    Silent,
+    /// It says that it cannot do its duties.
+    Unable,
+    /// None of its beacon nodes is healthy.
+    BeaconNodeFailing,
+    /// The latest attestations lack its signature. This is all that shows a connected Charon which does not work.
+    NotSigning,
+    /// A state that only another release knows.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}

@@ -1,0 +1,199 @@
+//! Whether the validators are safe and earning, and how many more failures the cluster survives.
+
+#[cfg(test)]
+mod consistency;
+#[cfg(test)]
+mod finding_tests;
+#[cfg(test)]
+mod tests;
+
+use cluster::utc_time;
+use cluster::words::{count, duration};
+
+use crate::explanation::readiness_text;
+use crate::facts::{Facts, OpenedKeystores, Wait};
+use crate::findings::{self, bottleneck, sum};
+use crate::nodes::{Nodes, in_words, is_unmet};
+use crate::readiness::Readiness;
+use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict};
+use crate::validator_status::Stage;
+
+/// Makes the diagnosis. The dashboard, the alerts and all commands show its result.
+pub fn diagnose(facts: &Facts) -> Verdict {
+    let nodes = Nodes::judge(facts);
+    let mut troubles = findings::troubles(facts, &nodes);
+    let mut tasks = findings::tasks(facts);
+    mark_repeated_steps(troubles.iter_mut().chain(&mut tasks));
+    let margin = Margin {
+        nodes: nodes.all.len(),
+        able: nodes.able,
+        starting: nodes.starting,
+        needed: facts.needed,
+        text: margin_text(facts, &nodes),
+    };
+    let is_working = facts.readiness.is_ready() && !nodes.stands_still;
+    let is_starting = own_wait(facts, &nodes).is_some() || nodes.is_connecting || nodes.able < facts.needed;
+    let is_idle = facts.attestations.is_empty() || facts.active == 0;
+    let (level, title) = match troubles.first() {
+        Some(worst) if worst.level == Level::Wrong => (Level::Wrong, worst.title.clone()),
+        _ if is_starting => (Level::Poor, starting_title(facts, &nodes)),
+        _ if nodes.able < nodes.all.len() => (Level::Poor, margin.text.clone()),
+        Some(worst) => (worst.level, worst.title.clone()),
+        None if is_idle => (Level::Poor, idle_title(facts).to_owned()),
+        None => (Level::Good, "Safe and earning".to_owned()),
+    };
+    let state = if is_starting && level != Level::Wrong {
+        ClusterState::Starting
+    } else if !is_working {
+        ClusterState::Stopped
+    } else if is_idle {
+        ClusterState::Idle
+    } else {
+        ClusterState::Working
+    };
+    let mut lines = lines(facts, &margin, &nodes, &troubles);
+    lines.retain(|line| *line != title);
+    // Commands of earlier releases add the approvals and the backup themselves.
+    let advised = troubles.iter().chain(tasks.iter().filter(|task| task.key == Subject::Deposit));
+    Verdict {
+        level,
+        state,
+        title,
+        facts: lines,
+        advice: advised.filter(|finding| !finding.is_symptom).map(|finding| finding.remedy.clone()).collect(),
+        detail: detail(facts),
+        is_working: Some(is_working),
+        margin,
+        nodes: nodes.all,
+        troubles,
+        tasks: Some(tasks),
+    }
+}
+
+/// The operator reads each step once, with the costliest finding that it ends.
+fn mark_repeated_steps<'a>(findings: impl Iterator<Item = &'a mut Finding>) {
+    let mut earlier: Vec<&Finding> = Vec::new();
+    for finding in findings {
+        // Two findings of one kind, such as two beacon nodes that are down, each need their step.
+        finding.is_symptom |=
+            earlier.iter().any(|other| other.step == finding.step && other.key.name() != finding.key.name());
+        earlier.push(finding);
+    }
+}
+
+fn own_wait(facts: &Facts, nodes: &Nodes) -> Option<Wait> {
+    if nodes.all[facts.me].state == NodeState::Starting { facts.wait } else { None }
+}
+
+fn margin_text(facts: &Facts, nodes: &Nodes) -> String {
+    let all = nodes.all.len();
+    if facts.readiness == Readiness::SharesExpired {
+        "With expired key shares this node cannot tell how the cluster stands".to_owned()
+    } else if nodes.is_connecting {
+        format!("This node has reached {} of {} so far", nodes.reached - 1, count(all - 1, "peer"))
+    } else if bottleneck::finding(facts, nodes).is_some() {
+        format!("{} of {}, but one failure can stop the cluster", nodes.able, count(all, "node"))
+    } else {
+        survived_failures(all, nodes.able, nodes.starting, facts.needed)
+    }
+}
+
+fn survived_failures(nodes: usize, able: usize, starting: usize, needed: usize) -> String {
+    let all = count(nodes, "node");
+    if starting > 0 {
+        let verb = if starting == 1 { "is" } else { "are" };
+        return format!(
+            "{able} of {all} can work, {starting} {verb} starting, and the cluster needs {needed}"
+        );
+    }
+    let failure = if able < nodes { "more failure" } else { "failure" };
+    match able.checked_sub(needed) {
+        None => format!("{able} of {all} can work, and the cluster needs {needed}"),
+        Some(0) => format!("{able} of {all}: one {failure} stops the cluster"),
+        Some(spare) => format!("{able} of {all}: the cluster survives {}", count(spare, failure)),
+    }
+}
+
+fn starting_title(facts: &Facts, nodes: &Nodes) -> String {
+    match own_wait(facts, nodes) {
+        Some(Wait::Ledger(Some(time))) => {
+            let time = utc_time(time);
+            format!("Starting: attests from {}", time.split_once(' ').map_or(&*time, |(_, of_day)| of_day))
+        }
+        Some(Wait::Keystores(OpenedKeystores { ready, all })) => {
+            format!("Starting: {ready} of {} decrypted", count(all, "keystore"))
+        }
+        Some(Wait::NewShares) => "Starting: fetches its new key shares from a peer".to_owned(),
+        _ if nodes.is_connecting => "Starting: connects to its peers".to_owned(),
+        Some(_) => "Starting: does not attest yet".to_owned(),
+        None => "Starting: the cluster waits for its restarted nodes".to_owned(),
+    }
+}
+
+fn idle_title(facts: &Facts) -> &'static str {
+    if facts.active > 0 {
+        "Waiting for the first attestation"
+    } else if facts.stages.has([Stage::Queued, Stage::Activating]) {
+        "Waiting for the activation"
+    } else if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
+        "Waiting for the deposit"
+    } else {
+        "No validator is active"
+    }
+}
+
+fn wait_text(wait: Wait, now: u64) -> String {
+    let text = match wait {
+        Wait::Ledger(_) => "This node makes sure that it signs nothing twice",
+        Wait::OtherClient => {
+            "Doppelganger check: this node watches whether another client still attests with the split keys"
+        }
+        Wait::Keystores(_) => {
+            "Each validator signs as soon as its keystore is decrypted, and those with a duty come first"
+        }
+        Wait::RestoredShares => "This node was restored, and makes sure that its key shares have not expired",
+        Wait::NewShares => {
+            "The cluster has changed since this node's backup. Catching up takes a few minutes at most"
+        }
+    };
+    match wait {
+        Wait::Ledger(Some(end)) => format!("{text}, for {} more", duration(end.saturating_sub(now))),
+        _ => text.to_owned(),
+    }
+}
+
+/// The facts of the screens: the nodes, the other troubles, the validators, and their attestations.
+fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, troubles: &[Finding]) -> Vec<String> {
+    let mut lines = vec![margin.text.clone()];
+    lines.extend(own_wait(facts, nodes).map(|wait| wait_text(wait, facts.now)));
+    for (position, node) in nodes.all.iter().enumerate() {
+        if node.state == NodeState::Starting && position != facts.me && !is_unmet(facts, position) {
+            lines.push(in_words(node));
+        }
+    }
+    // The stages and the attestations tell of slashings and of missed duties.
+    let others = troubles.iter().filter(|trouble| !matches!(trouble.key, Subject::Slashed | Subject::Duties));
+    lines.extend(others.map(|trouble| trouble.title.clone()));
+    lines.dedup();
+    lines.extend(facts.stages.lines(facts.now));
+    for (tallies, noun) in [(&facts.attestations, "attestation"), (&facts.blocks, "block")] {
+        let (done, due) = sum(tallies);
+        if due > 0 {
+            lines.push(format!("{done} of {} succeeded in the last epochs", count(due, noun)));
+        }
+    }
+    lines
+}
+
+fn detail(facts: &Facts) -> String {
+    let verb = if facts.validators == 1 { "is" } else { "are" };
+    let mut detail = format!("{} of {} {verb} active", facts.active, count(facts.validators, "validator"));
+    let (attestations, due) = sum(&facts.attestations);
+    if due > 0 {
+        detail += &format!(", {attestations} of {} done", count(due, "attestation"));
+    }
+    if facts.readiness != Readiness::Ready {
+        detail += &format!("; {}", readiness_text(facts));
+    }
+    detail
+}

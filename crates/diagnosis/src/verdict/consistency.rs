@@ -1,0 +1,120 @@
+//! Generates the combinations of the verdict's facts, and refuses lines that contradict each other.
+
+use duty::DutyKind;
+use duty::beacon_nodes::Condition;
+
+use super::{ClusterState, Facts, Level, Readiness, diagnose};
+use crate::facts::{FeeLoss, LostFee};
+use crate::risk::Lapse;
+use crate::samples::{healthy, restart, tally};
+use crate::snapshot::outlook::Restart;
+use crate::validator_status::Stage;
+
+/// Each row has the values of one fact, the first of which changes nothing.
+const CHOICES: [&[fn(&mut Facts)]; 7] = [
+    &[
+        |_| {},
+        |facts| facts.readiness = Readiness::Brake,
+        |facts| facts.readiness = Readiness::SharesExpired,
+        |facts| facts.readiness = Readiness::LedgerClosed,
+        |facts| facts.readiness = Readiness::ForkAhead,
+        |facts| {
+            (facts.readiness, facts.nodes[0].beacon_node) = (Readiness::BeaconNodeDown, Some(Condition::Down))
+        },
+        |facts| restart(facts, &[0]),
+    ],
+    &[
+        |_| {},
+        |facts| facts.nodes[1].is_connected = false,
+        |facts| facts.nodes[1].says_unable = true,
+        |facts| facts.nodes[1].has_other_lock = true,
+        |facts| restart(facts, &[1]),
+    ],
+    &[
+        |_| {},
+        |facts| facts.nodes[2].is_silent = true,
+        |facts| facts.nodes[2].beacon_node = Some(Condition::Behind),
+    ],
+    &[
+        |_| {},
+        |facts| facts.attestations.clear(),
+        |facts| facts.attestations = vec![tally(9, 0), tally(8, 0)],
+        |facts| facts.attestations = vec![tally(9, 1), tally(8, 0)],
+    ],
+    &[
+        |_| {},
+        |facts| facts.blocks = vec![tally(9, 0)],
+        |facts| {
+            _ = facts
+                .other_duties
+                .insert(DutyKind::SyncMessage, (2..10).rev().map(|slot| tally(slot, 0)).collect())
+        },
+    ],
+    &[|_| {}, |facts| slash(facts, 0), |facts| slash(facts, 1)],
+    &[
+        |_| {},
+        |facts| facts.is_split = true,
+        |facts| _ = facts.lapses.insert(Lapse::FeeRecipients(0), String::new()),
+        |facts| facts.lost_fee = Some(LostFee { slot: eth::Slot(9), loss: FeeLoss::Missing, leader: None }),
+    ],
+];
+
+/// No screen may have both parts of a pair.
+const CONTRADICTIONS: [(&str, &str); 14] = [
+    ("Safe and earning", "0 of "),
+    ("Safe and earning", "are being missed"),
+    ("Safe and earning", "Ask "),
+    ("Safe and earning", "does not take"),
+    ("Safe and earning", "has not paid"),
+    ("Safe and earning", "at once"),
+    ("stands still", "the cluster survives"),
+    ("stands still", "failure stops the cluster"),
+    ("stands still", "Starting:"),
+    ("stands still", "are being missed"),
+    ("may stop at any moment", "the cluster survives"),
+    ("A slashing has stopped", "Call the operators"),
+    ("A slashing has stopped", "are being missed"),
+    ("cannot tell how the cluster stands", "is not connected"),
+];
+
+fn slash(facts: &mut Facts, acknowledged: usize) {
+    (facts.validators, facts.slashed, facts.acknowledged) = (2, 1, acknowledged);
+    facts.stages = [(Stage::Active, None), (Stage::Slashed, None)].into_iter().collect();
+}
+
+#[test]
+#[ignore = "takes over five seconds"]
+fn no_combination_of_facts_makes_lines_that_contradict_each_other() {
+    let mut all = Vec::from([3, 4, 7].map(healthy));
+    for choices in CHOICES {
+        let variants = |facts: Facts| {
+            choices.iter().map(move |choose| {
+                let mut facts = facts.clone();
+                choose(&mut facts);
+                facts
+            })
+        };
+        all = all.into_iter().flat_map(variants).collect();
+    }
+    for facts in all {
+        let verdict = diagnose(&facts);
+        let lines = [vec![verdict.title.clone()], verdict.facts.clone(), verdict.advice.clone()].concat();
+        let has = |part: &str| lines.iter().any(|line| line.contains(part));
+        for (one, other) in CONTRADICTIONS {
+            assert!(!(has(one) && has(other)), "{one:?} and {other:?}: {lines:#?}");
+        }
+        assert!(
+            lines.iter().enumerate().all(|(at, line)| !lines[..at].contains(line)),
+            "a line comes twice: {lines:#?}"
+        );
+        assert!(verdict.level != Level::Good || verdict.state == ClusterState::Working, "{lines:#?}");
+        assert!(verdict.level != Level::Wrong || !verdict.advice.is_empty(), "nothing to do: {lines:#?}");
+        assert!(facts.slashed > facts.acknowledged || !has("sign anywhere else"), "{lines:#?}");
+        let is_free = Restart::of(&verdict, 0) == Some(Restart::Survived);
+        let is_needed = verdict.nodes[0].text == "works" && has("failure stops the cluster");
+        assert!(
+            !(is_free && (is_needed || has("stands still") || has("may stop"))),
+            "a restart is invited: {lines:#?}"
+        );
+    }
+}

@@ -1,0 +1,162 @@
+//! Tests of findings whose facts the simulator does not produce.
+
+use change::lifecycle::SharesState;
+use eth::{Epoch, Slot};
+
+use super::*;
+use crate::facts::{BackupNeed, EpochRewards, FeeLoss, LostBids, LostFee};
+use crate::gloas::{Gap, GapKinds};
+use crate::risk::{Risk, StoredFile};
+use crate::samples::healthy;
+use crate::status::{Change, ChangeKind};
+
+type Plant = fn(&mut Facts);
+
+const FORK_S: u64 = 86_400;
+
+const GLOAS_CAUSES: [(Plant, &str); 7] = [
+    (|facts| facts.gloas_gaps = vec![Gap::ClientSignsNoPreferences], "has signed no proposer preferences"),
+    (|facts| facts.nodes[1].gloas_gaps = GapKinds(4), "The remote signer of operator 1 is not ready"),
+    (|facts| facts.nodes[2].gloas_gaps = GapKinds(1 << 16), "unknown whether the beacon node of operator 2"),
+    (|facts| facts.nodes[3].lacks_gloas = true, "of operator 3 have not scheduled Gloas"),
+    (|facts| facts.are_builders_unlisted = true, "none is listed"),
+    (|facts| facts.nodes[2].has_other_builders = true, "The builders of operator 2 differ"),
+    (|facts| facts.nodes[3].runs_charon = true, "The node of operator 3 runs Charon"),
+];
+
+fn broken_promise(facts: &mut Facts) {
+    facts.lost_fee =
+        Some(LostFee { slot: Slot(9), loss: FeeLoss::BrokenPromise("a.example".into()), leader: None });
+}
+
+fn earn(facts: &mut Facts, percents: [i64; 2]) {
+    let rewards =
+        |(epoch, earned_gwei)| EpochRewards { epoch: Epoch(epoch), earned_gwei, possible_gwei: 100 };
+    facts.rewards = (5..).zip(percents).map(rewards).collect();
+}
+
+#[test]
+fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
+    let cases: [(Plant, &str, &str); 13] = [
+        (
+            |facts| facts.lost_bids = Some(LostBids::Unsigned(vec!["a.example".into()])),
+            "bids",
+            "requests to a.example",
+        ),
+        (|facts| facts.lost_bids = Some(LostBids::Spoiled), "bids", "without asking the builders"),
+        (|facts| facts.nodes[2].blocks_builders = true, "bids", "Builders are off at operator 2"),
+        (broken_promise, "fees", "a.example has not paid"),
+        (|facts| earn(facts, [74, 74]), "rewards", "epochs 5 and 6"),
+        (|facts| facts.free_bytes = Some(1_000_000), "disk", "1 MB"),
+        (|facts| facts.split_exits = 1, "exit", "different epochs"),
+        (|facts| facts.refused_exits = 2, "exit", "refuse 2 exits"),
+        (|facts| facts.risks = [Risk::ForeignBlock].into(), "foreign_block", "has not decided"),
+        (|facts| facts.risks = [Risk::Keymanager].into(), "keymanager", "keystores"),
+        (|facts| facts.risks = [Risk::RemoteSigner(1)].into(), "remote_signer/1", "number 2"),
+        (
+            |facts| facts.risks = [Risk::Unstored(StoredFile::Watermarks)].into(),
+            "watermarks_file",
+            "cannot write",
+        ),
+        (|facts| facts.risks = [Risk::AlertUndelivered(0)].into(), "receiver/0", "--notify"),
+    ];
+    for (plant, key, cause) in cases {
+        let mut facts = healthy(4);
+        plant(&mut facts);
+        let verdict = diagnose(&facts);
+        let [finding] = &verdict.troubles[..] else { panic!("{key}: {:?}", verdict.troubles) };
+        assert!(String::from(finding.key) == key && finding.cause.contains(cause), "{finding:?}");
+        assert_ne!(verdict.level, Level::Good, "{key}");
+    }
+}
+
+#[test]
+fn one_poor_epoch_is_no_finding() {
+    for percents in [[100, 0], [0, 100]] {
+        let mut facts = healthy(4);
+        earn(&mut facts, percents);
+        assert_eq!(diagnose(&facts).level, Level::Good);
+    }
+}
+
+#[test]
+fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_scheduled() {
+    let mut with_all = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
+    assert_eq!(diagnose(&with_all).troubles, [], "a cluster that is ready");
+    for (plant, words) in GLOAS_CAUSES {
+        let mut facts = healthy(4);
+        plant(&mut facts);
+        assert_eq!(diagnose(&facts).troubles, [], "the fork is not scheduled");
+        facts.gloas_begins = Some(FORK_S);
+        assert!(
+            matches!(&diagnose(&facts).troubles[..], [finding] if finding.cause.contains(words)),
+            "{words}"
+        );
+        plant(&mut with_all);
+    }
+    let verdict = diagnose(&with_all);
+    assert_eq!(verdict.to_do().filter(|finding| finding.key == Subject::Gloas).count(), GLOAS_CAUSES.len());
+    assert_eq!(
+        verdict.title,
+        format!("The cluster can lose fees from the Gloas fork on, which begins at {}", utc_time(FORK_S))
+    );
+    with_all.now = FORK_S;
+    assert_eq!(diagnose(&with_all).title, "The cluster can lose fees, now that Gloas has begun");
+}
+
+#[test]
+fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
+    let cases: [(Plant, ChangeKind); 6] = [
+        (|facts| facts.are_builders_unlisted = true, ChangeKind::Builders),
+        (|facts| facts.nodes[2].has_other_builders = true, ChangeKind::Builders),
+        (
+            |facts| facts.gloas_gaps = vec![Gap::BuildersNeverWin(vec!["a.example".into()], 9)],
+            ChangeKind::Builders,
+        ),
+        (|facts| facts.lost_bids = Some(LostBids::Spoiled), ChangeKind::Builders),
+        (broken_promise, ChangeKind::Builders),
+        (|facts| facts.nodes[2].has_other_lock = true, ChangeKind::ReplaceOperator),
+    ];
+    for (plant, kind) in cases {
+        let mut facts = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
+        plant(&mut facts);
+        assert!(diagnose(&facts).troubles[0].step.contains("phalanx suggest"));
+        let deadline_s = if kind == ChangeKind::Builders { FORK_S } else { 7 * FORK_S };
+        for (waits_for_me, words) in [(true, "`phalanx approve 7f3a`"), (false, "Ask operator 3 to answer")] {
+            let missing = vec!["operator 3".to_owned()];
+            facts.changes = vec![Change {
+                id: "7f3a".into(),
+                kind,
+                waits_for_me,
+                missing,
+                expires_s: 7 * FORK_S,
+                ..Change::default()
+            }];
+            let verdict = diagnose(&facts);
+            let [finding] = Vec::from_iter(verdict.to_do())[..] else { panic!("{verdict:?}") };
+            assert!(
+                finding.step.contains(words) && finding.step.contains(&utc_time(deadline_s)),
+                "{finding:?}"
+            );
+            assert!(!finding.remedy.contains("phalanx suggest"), "{finding:?}");
+        }
+    }
+}
+
+#[test]
+fn a_restored_node_that_fetches_its_new_key_shares_needs_nothing() {
+    let mut facts = Facts { readiness: Readiness::SharesExpired, wait: Some(Wait::NewShares), ..healthy(4) };
+    facts.shares.state = SharesState::Behind(Epoch(0));
+    facts.shares.fetching_for_s = Some(5);
+    facts.backup_need = Some(BackupNeed::NewLock);
+    for peer in &mut facts.nodes[1..] {
+        peer.is_connected = false;
+        peer.has_other_lock = true;
+    }
+    let verdict = diagnose(&facts);
+    assert_eq!(
+        (verdict.state, &*verdict.title),
+        (ClusterState::Starting, "Starting: fetches its new key shares from a peer")
+    );
+    assert_eq!(verdict.to_do().count(), 0);
+}

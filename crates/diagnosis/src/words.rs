@@ -1,0 +1,45 @@
+//! Makes sentences of phrases.
+
+/// The text with a capital letter.
+pub fn capitalized(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
+/// The text with a capital letter and a full stop.
+pub fn sentence(text: &str) -> String {
+    format!("{}.", capitalized(text.trim_end_matches('.')))
+}
+
+/// As in `a, b and c`.
+pub(crate) fn listed(items: impl Iterator<Item = String>) -> String {
+    match &items.collect::<Vec<_>>()[..] {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        one_or_none => one_or_none.concat(),
+    }
+}
+
+/// A cause with the next step. Both are phrases: a screen adds the capital letter and the full stop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Advice {
+    /// What has happened.
+    pub cause: String,
+    /// What the operator does next.
+    pub step: String,
+}
+
+impl Advice {
+    pub(crate) fn new(cause: impl Into<String>, step: impl Into<String>) -> Advice {
+        Advice { cause: cause.into(), step: step.into() }
+    }
+
+    /// Both in whole sentences.
+    pub fn sentences(&self) -> String {
+        format!("{} {}", sentence(&self.cause), sentence(&self.step))
+    }
+
+    /// Both as a line of the log has them, without the last full stop.
+    pub fn text(&self) -> String {
+        format!("{}. {}", self.cause, capitalized(self.step.trim_end_matches('.')))
+    }
+}

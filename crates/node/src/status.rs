@@ -1,0 +1,161 @@
+//! What the node's parts share with each other and with monitoring. The crate `diagnosis` draws the conclusions.
+
+pub(crate) mod watch;
+
+use std::sync::Arc;
+
+use beacon::api::{Validator, ValidatorStatus};
+use cluster::GroupKey;
+use diagnosis::Observations;
+use diagnosis::facts::{EpochRewards, FeeLoss, LostFee};
+use diagnosis::gloas::{Gap, Grade};
+use diagnosis::history::ChainValidator;
+use diagnosis::observations::{GloasTest, OwnSigners};
+use diagnosis::risk::{Lapse, Risk};
+use duty::Time;
+use earnings::{Fee, FeeOutcome, Journal, Latest, Summary};
+use eth::{Epoch, Slot};
+use parking_lot::Mutex;
+use signer::Assignment;
+
+/// The state of a running node.
+pub(crate) struct Status {
+    pub(crate) observations: Arc<Mutex<Observations>>,
+    /// What is kept of paid duties until their rewards are known.
+    pub(crate) journal: Journal,
+    pub(crate) earnings: Arc<Latest>,
+    chain_validators: Mutex<Arc<Vec<Validator>>>,
+}
+
+impl Status {
+    /// The status of a node that starts now. `needed` is the number of other peers in a quorum.
+    pub(crate) fn new(needed: usize, now: Time) -> Status {
+        Status {
+            observations: Arc::new(Mutex::new(Observations::new(needed, now))),
+            journal: Journal::default(),
+            earnings: Arc::default(),
+            chain_validators: Mutex::default(),
+        }
+    }
+
+    /// Changes the observations. Duties wait meanwhile, so `change` must not block, or use the status again.
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Observations) -> T) -> T {
+        change(&mut self.observations.lock())
+    }
+
+    /// Reads the observations, under the same rule.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Observations) -> T) -> T {
+        read(&self.observations.lock())
+    }
+
+    pub(crate) fn note_lapse(&self, lapse: Lapse, answer: Option<String>) {
+        self.update(|state| state.note_lapse(lapse, answer));
+    }
+
+    pub(crate) fn note_risk(&self, risk: Risk, is_present: bool) {
+        self.update(|state| state.note_risk(risk, is_present));
+    }
+
+    /// Replaces the result of a test for Gloas, and logs the gaps that are new.
+    pub(crate) fn note_gloas_gaps(&self, test: GloasTest, gaps: &[Gap]) {
+        let former = self.update(|state| state.gloas.replace(test, gaps));
+        for gap in gaps.iter().filter(|gap| !former.contains(gap)) {
+            let party = gap.party().name();
+            let why = gap.text();
+            match gap.grade() {
+                Grade::Unmet => tracing::warn!(topic = "app", party, why, "a party is not ready for Gloas"),
+                Grade::Unknown => {
+                    tracing::warn!(topic = "app", party, why, "a party cannot be tested for Gloas")
+                }
+            }
+        }
+    }
+
+    pub(crate) fn set_signers(&self, assignment: Arc<Assignment>) {
+        self.update(|state| state.signers = Some(Arc::new(AssignedSigners(assignment))));
+    }
+
+    pub(crate) fn set_chain_validators(&self, validators: Arc<Vec<Validator>>) {
+        let observed = validators.iter().map(chain_validator).collect();
+        self.update(|state| state.history.set_validators(observed));
+        *self.chain_validators.lock() = validators;
+    }
+
+    /// The cluster's validators on the chain.
+    pub(crate) fn chain_validators(&self) -> Arc<Vec<Validator>> {
+        Arc::clone(&self.chain_validators.lock())
+    }
+
+    pub(crate) fn set_earnings(&self, summary: Summary) {
+        let known = summary.epochs.iter().filter(|epoch| !epoch.is_gap);
+        let rewards = known.map(|epoch| EpochRewards {
+            epoch: Epoch(epoch.epoch),
+            earned_gwei: epoch.earned_gwei,
+            possible_gwei: epoch.possible_gwei,
+        });
+        self.update(|state| state.rewards = rewards.collect());
+        self.earnings.set_summary(summary);
+    }
+
+    /// Adds the check of a block's fees. A later block that pays proves nothing about the builder or the leader of one that has not.
+    pub(crate) fn add_fee(&self, fee: Fee) {
+        self.earnings.add_fee(fee);
+        let latest = self.earnings.fees().iter().filter_map(lost_fee).max_by_key(|lost| lost.slot);
+        self.update(|state| state.lost_fee = latest);
+    }
+}
+
+fn chain_validator(validator: &Validator) -> ChainValidator {
+    let is_queued = validator.status == ValidatorStatus::PendingQueued;
+    ChainValidator {
+        index: validator.index,
+        key: validator.pubkey,
+        status: validator.status.name(),
+        balance_gwei: validator.balance,
+        is_active: validator.status.is_active(),
+        activates_in: if is_queued { validator.activation_epoch } else { None },
+        is_slashed: validator.status.is_slashed(),
+    }
+}
+
+fn lost_fee(fee: &Fee) -> Option<LostFee> {
+    let loss = match fee.outcome {
+        FeeOutcome::Paid | FeeOutcome::Unknown => return None,
+        _ if fee.is_promise_broken() => FeeLoss::BrokenPromise(fee.builder.clone().unwrap_or_default()),
+        FeeOutcome::Diverted => FeeLoss::Diverted,
+        FeeOutcome::Underpaid => FeeLoss::Underpaid,
+        FeeOutcome::Missing => FeeLoss::Missing,
+    };
+    Some(LostFee { slot: Slot(fee.slot), loss, leader: fee.leader.clone() })
+}
+
+struct AssignedSigners(Arc<Assignment>);
+
+impl OwnSigners for AssignedSigners {
+    fn has_share_of(&self, key: &GroupKey) -> bool {
+        self.0.has_share_of(key)
+    }
+
+    fn name_for(&self, key: &GroupKey) -> String {
+        self.0.name_for(key)
+    }
+
+    fn validator_count(&self) -> usize {
+        self.0.validator_count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_that_pays_does_not_hide_a_recent_one_that_has_not() {
+        let status = Status::new(0, Time(0));
+        for (slot, outcome) in [(8, FeeOutcome::Missing), (7, FeeOutcome::Diverted), (9, FeeOutcome::Paid)] {
+            status.add_fee(Fee { slot, outcome, ..Fee::default() });
+        }
+        let expected = LostFee { slot: Slot(8), loss: FeeLoss::Missing, leader: None };
+        assert_eq!(status.read(|state| state.lost_fee.clone()), Some(expected));
+    }
+}

@@ -1,0 +1,59 @@
+//! Observes what sends no event: whether the peers answer, how full the disk is, and whether the keymanager takes keystores.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::observations::BETWEEN_LOOKS;
+use diagnosis::risk::Risk;
+use duty::Reason;
+use qbft::PeerIndex;
+use store::clock::Clock;
+use tokio::time::sleep;
+
+use super::Status;
+use crate::keymanager::FailedImports;
+
+/// While a peer says that it cannot do its duties, it is asked again at every so many looks. Otherwise its recovery would stay
+/// unknown for a minute.
+const ASK_AGAIN_AFTER: u64 = 5;
+
+const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
+
+pub(crate) async fn peers(status: Arc<Status>, host: net::Host, me: PeerIndex, clock: Clock) {
+    for look in 1.. {
+        sleep(BETWEEN_LOOKS).await;
+        let connected = host.connected();
+        let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);
+        let answers = others.zip(host.peer_readings()).map(|(peer, read)| (peer, read.round_trips.1));
+        let awaits_recovery = status.update(|state| {
+            state.liveness.look(answers.filter(|(peer, _)| connected.contains(peer)), clock.now());
+            // The brake mostly stops the peers too, and they are released one by one.
+            state.withheld == Some(Reason::Brake)
+                || connected.iter().any(|peer| state.peers.says_unable(*peer))
+        });
+        if look % ASK_AGAIN_AFTER == 0 && awaits_recovery {
+            host.refresh_peer_info();
+        }
+    }
+}
+
+/// A disk that hangs holds up only this task.
+pub(crate) async fn disk(status: Arc<Status>, ledger: PathBuf) {
+    loop {
+        let directory = ledger.with_file_name(".");
+        let measured = tokio::task::spawn_blocking(move || store::disk::free_space(&directory)).await;
+        status.update(|state| state.free_bytes = measured.ok().and_then(Result::ok));
+        sleep(BETWEEN_DISK_CHECKS).await;
+    }
+}
+
+/// The imports begin before the node has a status, so they cannot report to it themselves.
+pub(crate) async fn keymanager(status: Arc<Status>, failed: FailedImports) {
+    let mut locks = failed.subscribe();
+    loop {
+        let has_failed = !locks.borrow_and_update().is_empty();
+        status.note_risk(Risk::Keymanager, has_failed);
+        locks.changed().await.expect("this task holds a sender");
+    }
+}

@@ -1,0 +1,78 @@
+//! Asks a running node at its monitoring address.
+
+pub(crate) mod metrics;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use cluster::GroupKey;
+use diagnosis::exits::OpenExit;
+use diagnosis::status::STARTING_PATH;
+use https::web;
+use reqwest::StatusCode;
+
+/// Why a running node cannot be observed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The status of a running node cannot be fetched.
+    #[error(
+        "cannot get the node's status from {address}: {why}. Check that the node runs, and name its address with --monitoring-address"
+    )]
+    NoStatus {
+        /// Its monitoring address.
+        address: SocketAddr,
+        /// The cause.
+        why: String,
+    },
+    /// The node runs, but has no status yet.
+    #[error(
+        "the node at {address} runs, but still waits for a beacon node: see its log, and check --beacon-node-endpoints"
+    )]
+    Waiting {
+        /// Its monitoring address.
+        address: SocketAddr,
+    },
+}
+
+/// The longest answer; it has room for 100,000 validators.
+const STATUS_MAX: usize = 64 << 20;
+
+/// Fetches the state of a running node from its monitoring address, usually as a [`NodeStatus`](diagnosis::NodeStatus).
+///
+/// # Errors
+/// It does not answer, or not with its state.
+pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -> Result<T, Error> {
+    let failed = |why| Error::NoStatus { address, why };
+    let fetch = |path| web::get_at(address, path, STATUS_MAX);
+    let answers = |why: &str, status: StatusCode| why.contains(&status.to_string());
+    let json = match fetch("/status.json").await {
+        Ok(json) => json,
+        // Until a beacon node answers, a node serves only its metrics and its readiness.
+        Err(why)
+            if answers(&why, StatusCode::NOT_FOUND)
+                && fetch("/readyz")
+                    .await
+                    .is_err_and(|why| answers(&why, StatusCode::SERVICE_UNAVAILABLE)) =>
+        {
+            return Err(Error::Waiting { address });
+        }
+        Err(why) => return Err(failed(why)),
+    };
+    serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
+}
+
+/// The title of the node at this monitoring address, if it waits for its key shares to begin.
+pub async fn fetch_title(address: SocketAddr) -> Option<String> {
+    let title = String::from_utf8(web::get_at(address, STARTING_PATH, 256).await.ok()?.to_vec()).ok()?;
+    title.starts_with("Starting: ").then_some(title)
+}
+
+/// Fetches the open exits of a running node.
+///
+/// # Errors
+/// It does not answer, or not with its exits.
+pub async fn fetch_exits(address: SocketAddr) -> Result<BTreeMap<GroupKey, OpenExit>, Error> {
+    let failed = |why| Error::NoStatus { address, why };
+    let json = web::get_at(address, "/exits.json", STATUS_MAX).await.map_err(failed)?;
+    serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
+}

@@ -1,0 +1,156 @@
+//! Facts about a running node that its `/status.json` lacks, as commands read them.
+//!
+//! After an upgrade, a command meets a node of an earlier release until that node restarts. Every release tells these facts in its metrics,
+//! whose names never change. So this file reads the metrics, and no other code needs to know their text.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use diagnosis::Readiness;
+use https::web;
+
+/// Longest page of metrics.
+const MAX_BYTES: usize = 64 << 20;
+
+/// What a running node knows about itself and its peers. Nodes are named as in the metrics.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct NodeFacts {
+    /// The number of the node's [`Readiness`]. A later release may have numbers that this one lacks.
+    readiness: Option<i64>,
+    /// Whether a peer has reached the node's port from outside.
+    pub(crate) is_reached_from_outside: bool,
+    /// Whether the node's network code is confined. `None` for a release without confinement.
+    pub(crate) is_confined: Option<bool>,
+    /// The results of the pings to each peer.
+    pub(crate) pings: BTreeMap<String, Pings>,
+    /// The settings of `--builder-api` that occur in the cluster.
+    pub(crate) builder_settings: Vec<bool>,
+    /// The peers that speak only Charon's protocol. `None` if the node itself speaks only that protocol.
+    pub(crate) old_peers: Option<Vec<String>>,
+    /// The nodes whose validator clients sign only full blocks.
+    pub(crate) full_block_nodes: Vec<String>,
+}
+
+/// The results of the pings to one peer.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Pings {
+    /// Whether the peer has answered the latest ping.
+    pub(crate) is_answering: bool,
+    /// The mean round trip, if the peer has ever answered.
+    pub(crate) round_trip: Option<Duration>,
+}
+
+impl NodeFacts {
+    /// Asks the node at this monitoring address. Returns `None` if nothing answers there, or a node with another name.
+    pub(crate) async fn fetch(address: SocketAddr, name: &str) -> Option<NodeFacts> {
+        let page = web::get_at(address, "/metrics", MAX_BYTES).await.ok()?;
+        let page = String::from_utf8_lossy(&page);
+        if !page.contains(&format!("cluster_peer=\"{name}\"")) {
+            return None;
+        }
+        Some(NodeFacts::of_metrics(&page))
+    }
+
+    /// Whether the node has this readiness.
+    pub(crate) fn has_readiness(&self, readiness: Readiness) -> bool {
+        self.readiness == Some(readiness as i64)
+    }
+
+    fn of_metrics(page: &str) -> NodeFacts {
+        let value = |metric| series(page, metric).next().map(|series| series.value);
+        let knows_fast_protocol = value("phalanx_fast_protocol").is_some();
+        let builder_settings = series(page, "app_peerinfo_builder_api_enabled");
+        NodeFacts {
+            readiness: value("app_monitoring_readyz").map(|number| number as i64),
+            is_reached_from_outside: value("p2p_reachability_status") == Some(1.0),
+            is_confined: value("phalanx_confined").map(|flag| flag > 0.0),
+            pings: pings(page),
+            builder_settings: builder_settings.map(|series| series.value > 0.0).collect(),
+            old_peers: knows_fast_protocol.then(|| flagged_peers(page, "phalanx_peer_old_protocol")),
+            full_block_nodes: flagged_peers(page, "phalanx_peer_needs_full_blocks"),
+        }
+    }
+}
+
+/// One line of a metric.
+struct Series<'a> {
+    /// The value of the label `peer`, if the line has that label.
+    peer: Option<&'a str>,
+    value: f64,
+}
+
+fn series<'a>(page: &'a str, metric: &'a str) -> impl Iterator<Item = Series<'a>> {
+    page.lines().filter_map(move |line| {
+        let (labels, value) = line.strip_prefix(metric)?.rsplit_once(' ')?;
+        // The metric's name may be the beginning of a longer name.
+        if !labels.is_empty() && !labels.starts_with('{') {
+            return None;
+        }
+        let mut labels = labels.split(['{', ',', '}']);
+        let peer = labels.find_map(|label| label.strip_prefix("peer=\"")?.strip_suffix('"'));
+        Some(Series { peer, value: value.parse().ok()? })
+    })
+}
+
+fn values_by_peer<'a>(page: &'a str, metric: &'a str) -> BTreeMap<&'a str, f64> {
+    series(page, metric).filter_map(|series| Some((series.peer?, series.value))).collect()
+}
+
+/// The peers for which a gauge is set.
+fn flagged_peers(page: &str, gauge: &str) -> Vec<String> {
+    let flagged = series(page, gauge).filter(|series| series.value > 0.0);
+    flagged.filter_map(|series| series.peer).map(str::to_owned).collect()
+}
+
+fn pings(page: &str) -> BTreeMap<String, Pings> {
+    let sums = values_by_peer(page, "p2p_ping_latency_secs_sum");
+    let counts = values_by_peer(page, "p2p_ping_latency_secs_count");
+    let round_trip = |peer: &str| Duration::try_from_secs_f64(sums.get(peer)? / counts.get(peer)?).ok();
+    let mut pings = BTreeMap::new();
+    for (peer, success) in values_by_peer(page, "p2p_ping_success") {
+        pings.insert(peer.to_owned(), Pings { is_answering: success > 0.0, round_trip: round_trip(peer) });
+    }
+    pings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_fact_comes_from_its_metric() {
+        let page = r#"app_monitoring_readyz{cluster_peer="ann"} 2
+p2p_reachability_status{cluster_peer="ann"} 1
+phalanx_confined{cluster_peer="ann"} 0
+p2p_ping_success{cluster_peer="ann",peer="bob"} 1
+p2p_ping_success{cluster_peer="ann",peer="eve"} 0
+p2p_ping_latency_secs_sum{cluster_peer="ann",peer="bob"} 1.0
+p2p_ping_latency_secs_count{cluster_peer="ann",peer="bob"} 4
+app_peerinfo_builder_api_enabled{cluster_peer="ann",peer="bob"} 1
+phalanx_fast_protocol{cluster_peer="ann"} 0
+phalanx_peer_old_protocol{cluster_peer="ann",peer="bob"} 0
+phalanx_peer_old_protocol{cluster_peer="ann",peer="eve"} 1
+phalanx_peer_needs_full_blocks{peer="bob",cluster_peer="ann"} 1
+"#;
+        let bob = Pings { is_answering: true, round_trip: Some(Duration::from_millis(250)) };
+        let eve = Pings { is_answering: false, round_trip: None };
+        let expected = NodeFacts {
+            readiness: Some(Readiness::BeaconNodeDown as i64),
+            is_reached_from_outside: true,
+            is_confined: Some(false),
+            pings: [("bob".to_owned(), bob), ("eve".to_owned(), eve)].into(),
+            builder_settings: vec![true],
+            old_peers: Some(vec!["eve".to_owned()]),
+            full_block_nodes: vec!["bob".to_owned()],
+        };
+        assert_eq!(NodeFacts::of_metrics(page), expected);
+    }
+
+    #[test]
+    fn the_metrics_that_the_first_release_lacks_are_unknown() {
+        let facts = NodeFacts::of_metrics("app_monitoring_readyz 1\nphalanx_confined_later 1\n");
+        assert!(facts.has_readiness(Readiness::Ready));
+        assert_eq!((facts.is_confined, facts.old_peers), (None, None));
+    }
+}
