@@ -15,7 +15,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("change", "eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
-    ("diagnosis", "eth qbft cluster change duty wire"),
+    ("diagnosis", "eth qbft cluster slashing change duty wire"),
     ("confinement", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "eth bls cluster dkg slashing"),

@@ -71,6 +71,8 @@ pub struct Facts {
     pub fork_dissent: Option<ForkDissent>,
     /// For how many epochs the chain has finalized nothing, at least. Two are usual.
     pub epochs_without_finality: u64,
+    /// The age of the latest block that any of the cluster's beacon nodes has.
+    pub slots_without_block: u64,
 
     /// When Gloas begins or has begun, in Unix seconds. `None` until the beacon nodes schedule that fork.
     pub gloas_begins: Option<u64>,

@@ -36,6 +36,10 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(risks::disk(facts));
     troubles.extend(peers::failed(facts, nodes));
     troubles.extend(beacon_nodes::unhealthy(facts));
+    // On a small test chain, a cluster that stands still is itself why blocks are missing.
+    if nodes.able >= facts.needed {
+        troubles.extend(beacon_nodes::stall(facts));
+    }
     troubles.extend(beacon_nodes::no_finality(facts));
     troubles.extend(income::missed_duties(facts, nodes));
     troubles.extend(income::lost_fee(facts));

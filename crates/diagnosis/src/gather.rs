@@ -60,6 +60,7 @@ impl Facts {
         let mut by_kind =
             BTreeMap::from(KINDS.map(|kind| (kind, tallies(history, kind, slot, is_in_outage))));
         let first_recent_slot = Slot(slot.0.saturating_sub(FEE_EPOCHS * spec.slots_per_epoch));
+        let latest_head = overview.reports.iter().flatten().filter_map(|report| report.head_slot).max();
         let conditions = overview.local.iter().map(|own| own.report.condition);
         Facts {
             now: unix_time(now, spec),
@@ -88,6 +89,7 @@ impl Facts {
             is_split: !overview.split.is_empty(),
             fork_dissent: observed.fork_dissent.clone(),
             epochs_without_finality: moment.epochs_without_finality(),
+            slots_without_block: latest_head.map_or(0, |head| slot.0.saturating_sub(head.0)),
             gloas_begins: crate::gloas::begins(spec),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,

@@ -30,6 +30,7 @@ pub mod lies;
 mod links;
 pub mod network;
 mod observed;
+mod observer;
 mod outputs;
 mod priorities;
 mod queue;
@@ -77,6 +78,7 @@ pub use self::brake::BrakeState;
 pub use self::disk::Disk;
 pub use self::doppelganger::SplitKeys;
 pub use self::endpoints::{EndpointFault, Endpoints};
+pub use self::observer::Observer;
 pub use self::rollback::{RollbackCheck, watermarks};
 pub use self::settings::{BeaconSetup, Settings};
 pub use self::shorthand::{attesting, from_signer, head_event, head_slot, index, leader, of_kind, proposing};
@@ -100,6 +102,7 @@ pub struct World {
     pub log: Log,
     /// The traces for the proof, if they are kept.
     pub(crate) traces: Option<traces::Traces>,
+    observer: Option<Box<dyn Observer>>,
     /// Measures what duties cost.
     pub(crate) meter: Meter,
     /// The everyday problem of a node while no duty may be missed.
@@ -244,6 +247,11 @@ enum Event {
 impl World {
     /// A cluster without faults, half a second before genesis.
     pub fn new(settings: Settings) -> World {
+        World::with_observer(settings, None)
+    }
+
+    /// The same cluster, whose engines an observer may watch from their first step on.
+    pub fn with_observer(settings: Settings, observer: Option<Box<dyn Observer>>) -> World {
         let genesis = Genesis {
             genesis_time: 0,
             genesis_validators_root: Root([7; 32]),
@@ -266,6 +274,7 @@ impl World {
             cryptography,
             log: Log::default(),
             traces: None,
+            observer,
             meter: Meter::default(),
             trouble: None,
             earlier_watermarks: VecDeque::new(),
@@ -385,6 +394,9 @@ impl World {
         let engine = Engine::new(config, it.clock.local(self.now));
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
+        if let Some(observer) = &mut self.observer {
+            observer.started(node, index(it.peer), it.clock.local(self.now));
+        }
         self.trace_start(node);
         self.step(node, Input::Tick);
         self.read_brake(node);

@@ -16,19 +16,50 @@ const ANSWER_CHARS: usize = 200;
 /// The inactivity leak begins when the finalized epoch is more than `MIN_EPOCHS_TO_INACTIVITY_PENALTY` behind the previous one.
 const LEAK_AFTER_EPOCHS: u64 = 5;
 
+/// A working chain does not have so many empty slots in a row.
+const STALLED_AFTER_SLOTS: u64 = 16;
+
 /// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
 pub(super) fn split(facts: &Facts) -> Option<Finding> {
     if !facts.is_split {
         return None;
     }
     let consequence = "Attesting on the wrong side can cost a large part of the stake.";
-    Some(Finding::new(
-        Subject::Split,
-        Level::Wrong,
-        "The beacon nodes have split",
-        consequence,
-        words::SPLIT_ADVICE,
-    ))
+    let with_step = |step: &str| {
+        Finding::new(Subject::Split, Level::Wrong, "The beacon nodes have split", consequence, step)
+    };
+    // A beacon node that has stalled looks like one that refuses an invalid block, and only its log tells them apart.
+    let (lagging, step) = if let Some((name, _)) =
+        facts.beacon_nodes.iter().find(|(_, condition)| *condition == Condition::Behind)
+    {
+        (
+            name.clone(),
+            "Find out from the logs of that beacon node and its execution client why it imports no block"
+                .to_owned(),
+        )
+    } else if let Some(operators) = facts.operators(|node| node.beacon_node == Some(Condition::Behind)) {
+        (format!("that of {operators}"), format!("Ask {operators} to run `phalanx status`"))
+    } else {
+        return Some(with_step(words::SPLIT_ADVICE));
+    };
+    let finding = with_step(&format!("{step}. {}", words::SPLIT_ADVICE));
+    Some(finding.because(&format!("The beacon nodes have split, and {lagging} is behind the chain")))
+}
+
+/// If all beacon nodes stall together, none is behind another, and each goes on accepting attestations that no block includes.
+pub(super) fn stall(facts: &Facts) -> Option<Finding> {
+    let looks_healthy = facts.beacon_nodes.iter().any(|(_, condition)| *condition == Condition::Healthy);
+    if facts.slots_without_block < STALLED_AFTER_SLOTS || !looks_healthy || facts.active == 0 {
+        return None;
+    }
+    let title = "No beacon node of the cluster gets new blocks";
+    let step = "Compare with a block explorer. If the chain goes on, check the beacon node's execution client and its peers.";
+    let finding =
+        Finding::new(Subject::Stall, Level::Poor, title, "The attestations earn little or nothing.", step);
+    Some(finding.because(&format!(
+        "No beacon node of the cluster has got a block for {} slots",
+        facts.slots_without_block
+    )))
 }
 
 pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, Input, Notice, PartialSet, Time};
 use eth::Spec;
 use qbft::PeerIndex;
+use slashing::Refusal;
 
 use super::Observations;
 use crate::risk::Risk;
@@ -26,6 +27,12 @@ impl Observations {
                     self.signing
                         .permitted(spec.epoch_of(duty.slot), permit.granted().iter().map(|item| item.key));
                 }
+            }
+            // A node whose ledger cannot be read votes for nothing. If that stops the cluster, no permit is ever requested.
+            Input::Consulted { refused, .. }
+                if matches!(refused.first(), Some((_, Refusal::LedgerClosed))) =>
+            {
+                self.is_ledger_closed = true
             }
             Input::FastForwarded(behind) => self.is_ledger_closed = behind.is_err(),
             _ => {}

@@ -27,6 +27,8 @@ pub enum Subject {
     TwoClientRule,
     /// The chain does not finalize.
     Finality,
+    /// No beacon node gets blocks.
+    Stall,
     /// This node's quorum depends on one peer or relay.
     Relayed,
     /// The quorum of the others depends on this node.
@@ -73,7 +75,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 48] {
+fn names(position: usize) -> [(Subject, &'static str); 49] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -84,6 +86,7 @@ fn names(position: usize) -> [(Subject, &'static str); 48] {
         (Subject::Split, "split"),
         (Subject::TwoClientRule, "two_client_rule"),
         (Subject::Finality, "finality"),
+        (Subject::Stall, "stall"),
         (Subject::Relayed, "relayed"),
         (Subject::Relaying, "relaying"),
         (Subject::Duties, "duties"),

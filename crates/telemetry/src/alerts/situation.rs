@@ -273,6 +273,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(&key, "The builder registrations are accepted again")
         }
         (Subject::Disk, _) => with(&key, "The disk has room again"),
+        (Subject::Stall, _) => with(&key, "The beacon nodes get blocks again"),
         (Subject::Finality, _) => with(&key, "The chain finalizes again"),
         (Subject::TwoClientRule, _) => {
             with(&key, "The two-client rule stops no node any more").after(epoch_s)

@@ -8,7 +8,7 @@ use super::proto;
 use crate::reject::Reject;
 
 /// Information that a peer sends about itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
     /// The version of the protocol suite, `v1.10.0` and the like.
     pub version: String,

@@ -24,7 +24,13 @@ impl World {
                 self.reached.input(&next);
             }
             it.stepped_at = it.clock.local(self.now);
+            if let Some(observer) = &mut self.observer {
+                observer.before_step(node, engine, &next, it.stepped_at);
+            }
             engine.step(it.stepped_at, next, &mut outputs);
+            if let Some(observer) = &mut self.observer {
+                observer.after_step(node, engine, &outputs, it.stepped_at);
+            }
             let stale = engine.stale_note().unwrap_or_default();
             self.checks.ensure(stale.is_empty(), Invariant::NotesAreCurrent, || {
                 format!("node {node} is wrong about {stale}")

@@ -1,0 +1,212 @@
+//! A simulated cluster whose nodes keep observations. The engines' inputs and outputs reach them through the product's own code. This file
+//! plays the rest of a node: its pings, its exchange of reports and times with the peers, and its list of validators.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use diagnosis::history::ChainValidator;
+use diagnosis::observations::BeaconNode;
+use diagnosis::samples::spec;
+use diagnosis::status::Verdict;
+use diagnosis::{Facts, Identity, Observations, diagnose};
+use duty::beacon_nodes::{Condition, Overview};
+use duty::{ClockSample, DutyKind, Engine, Input, Notice, Output, Time};
+use eth::Spec;
+use qbft::PeerIndex;
+use sim::world::chain::validator_index;
+use sim::world::fake::key;
+use sim::world::{Observer, Settings, World};
+use wire::charon::PeerInfo;
+
+pub(crate) const EPOCH: u64 = 8;
+
+/// A node measures its peers' clocks once a minute.
+const SLOTS_BETWEEN_CLOCK_SAMPLES: u64 = 5;
+
+const NICKNAMES: [&str; 7] = ["anna", "ben", "cleo", "dana", "emil", "fay", "gus"];
+
+/// One run of a node.
+struct Process {
+    me: PeerIndex,
+    started: Time,
+    observed: Observations,
+    connected: BTreeSet<PeerIndex>,
+    /// How many messages have come from each peer. They stand for its answers to pings.
+    heard: BTreeMap<PeerIndex, u64>,
+}
+
+#[derive(Clone)]
+struct Processes {
+    by_node: Rc<RefCell<BTreeMap<usize, Process>>>,
+    quorum: usize,
+    spec: Spec,
+}
+
+impl Observer for Processes {
+    fn started(&mut self, node: usize, me: PeerIndex, now: Time) {
+        let mut observed = Observations::new(self.quorum - 1, now);
+        observed.beacon_endpoints = ["http://first", "http://second"].map(String::from).into();
+        let process =
+            Process { me, started: now, observed, connected: BTreeSet::new(), heard: BTreeMap::new() };
+        self.by_node.borrow_mut().insert(node, process);
+    }
+
+    fn before_step(&mut self, node: usize, engine: &Engine, input: &Input, now: Time) {
+        let mut processes = self.by_node.borrow_mut();
+        let Process { observed, connected, heard, .. } = processes.get_mut(&node).expect("it has started");
+        observed.note_input(input, engine, now, &self.spec);
+        match input {
+            Input::Connected(peer) => {
+                connected.insert(*peer);
+                observed.set_connected(connected.clone(), now);
+            }
+            Input::Disconnected(peer) => {
+                connected.remove(peer);
+                observed.set_connected(connected.clone(), now);
+            }
+            Input::Message { from, .. } | Input::Consensus { from, .. } => {
+                *heard.entry(*from).or_default() += 1
+            }
+            Input::Ask { .. } | Input::Submit { .. } => observed.client_heard_at = now,
+            _ => {}
+        }
+    }
+
+    fn after_step(&mut self, node: usize, engine: &Engine, outputs: &[Output], now: Time) {
+        let mut processes = self.by_node.borrow_mut();
+        let Process { observed, me, .. } = processes.get_mut(&node).expect("it has started");
+        for output in outputs {
+            match output {
+                Output::Notice(notice) => observed.note_notice(notice, *me, now, &self.spec),
+                Output::SendPartials { set, .. } => observed.note_own_partials(set, &self.spec),
+                _ => {}
+            }
+            if let Output::Notice(Notice::BeaconNodes(overview)) = output {
+                observed.beacon = best_beacon_node(overview);
+            }
+        }
+        observed.withheld = engine.withholds();
+        observed.start_check = engine.start_check();
+        observed.is_clock_wrong = engine.is_clock_wrong();
+        observed.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers();
+    }
+}
+
+fn best_beacon_node(overview: &Overview) -> Option<BeaconNode> {
+    let condition = overview.local.iter().map(|own| own.report.condition).min()?;
+    if condition == Condition::Down {
+        return Some(BeaconNode::Down);
+    }
+    let syncing = matches!(condition, Condition::Syncing | Condition::Behind | Condition::NoExecution);
+    Some(BeaconNode::Up { syncing, behind: 0, peers: None })
+}
+
+pub(crate) struct Cluster {
+    pub(crate) world: World,
+    processes: Processes,
+}
+
+impl Cluster {
+    pub(crate) fn new(settings: Settings) -> Cluster {
+        let processes =
+            Processes { by_node: Rc::default(), quorum: qbft::quorum(settings.nodes), spec: spec() };
+        Cluster { world: World::with_observer(settings, Some(Box::new(processes.clone()))), processes }
+    }
+
+    /// Runs until the last moment of the next slot.
+    pub(crate) fn run_slot(&mut self) {
+        self.world.run_until(self.world.at(self.world.slot().0 + 1, 11_900));
+        if self.world.slot().0.is_multiple_of(SLOTS_BETWEEN_CLOCK_SAMPLES) {
+            self.compare_clocks();
+        }
+        let reports: Vec<_> = self.running().into_iter().map(|node| self.report_of(node)).collect();
+        for node in self.running() {
+            let mut processes = self.processes.by_node.borrow_mut();
+            let Process { observed, connected, heard, .. } = processes.get_mut(&node).expect("it runs");
+            let answers = connected.iter().map(|peer| (*peer, heard.get(peer).copied().unwrap_or(0)));
+            observed.liveness.look(answers, self.clock(node));
+            for (peer, report) in reports.iter().filter(|(peer, _)| connected.contains(peer)) {
+                observed.peers.insert(*peer, report);
+            }
+            let simulated = &self.world.nodes[node];
+            let validators = (0..self.world.settings.validators).map(|number| ChainValidator {
+                index: validator_index(number),
+                key: key(number).0,
+                status: "active_ongoing",
+                balance_gwei: 32_000_000_000,
+                is_active: true,
+                activates_in: None,
+                is_slashed: number == 0 && simulated.beacon.reports_slashing,
+            });
+            observed.history.set_validators(validators.collect());
+            observed.history.acknowledged.clone_from(&simulated.brake.stored.acknowledged);
+        }
+    }
+
+    pub(crate) fn running(&self) -> Vec<usize> {
+        (0..self.world.settings.nodes).filter(|node| self.world.nodes[*node].engine.is_some()).collect()
+    }
+
+    pub(crate) fn verdict(&self, node: usize) -> Verdict {
+        let settings = &self.world.settings;
+        let identity = Identity {
+            threshold: settings.threshold(),
+            validators: settings.validators.into(),
+            nickname: NICKNAMES[node].to_owned(),
+            peers: vec!["key".to_owned(); settings.nodes],
+            ..Identity::default()
+        };
+        let processes = self.processes.by_node.borrow();
+        diagnose(&Facts::gather(
+            &identity,
+            node,
+            &processes[&node].observed,
+            self.clock(node),
+            &self.world.spec,
+        ))
+    }
+
+    /// Whether the chain lacks a paid duty of this slot. A slashed validator has no duties.
+    pub(crate) fn has_lost(&self, slot: u64) -> bool {
+        let has_slashed = self.world.nodes.iter().any(|node| node.beacon.reports_slashing);
+        self.world.expected(slot..slot + 1).into_iter().any(|(duty, seat)| {
+            let is_paid =
+                matches!(duty.kind, DutyKind::Attester | DutyKind::Proposer | DutyKind::SyncMessage);
+            let is_slashed = has_slashed && seat.key == key(0);
+            is_paid && !is_slashed && !self.world.checks.is_published(duty, seat)
+        })
+    }
+
+    fn compare_clocks(&mut self) {
+        for node in self.running() {
+            let connected = self.processes.by_node.borrow()[&node].connected.clone();
+            for peer in connected {
+                let ahead_ns = self.clock(peer.0.into()).0 - self.clock(node).0;
+                let sample = ClockSample { ahead_ns, wall_ahead_ns: 0, doubt_ns: 0 };
+                self.world.inject(node, Input::PeerClock { peer, sample });
+            }
+        }
+    }
+
+    fn clock(&self, node: usize) -> Time {
+        self.world.nodes[node].clock.local(self.world.now)
+    }
+
+    fn report_of(&self, node: usize) -> (PeerIndex, PeerInfo) {
+        let processes = self.processes.by_node.borrow();
+        let Process { me, started, observed, .. } = &processes[&node];
+        let report = PeerInfo {
+            client: "phalanx".to_owned(),
+            nickname: NICKNAMES[node].to_owned(),
+            started_at_ns: started.0,
+            is_able: observed.is_able(
+                self.clock(node),
+                &self.world.spec,
+                self.world.settings.validators.into(),
+            ),
+            ..PeerInfo::default()
+        };
+        (*me, report)
+    }
+}
