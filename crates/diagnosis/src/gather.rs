@@ -12,6 +12,7 @@ use crate::exits;
 use crate::facts::{Age, EpochRewards, Facts, NodeFacts, Obstacle, Stages, Tally, Wait};
 use crate::history::{History, KINDS, Steps};
 use crate::identity::Identity;
+use crate::nicknames::with_nicknames;
 use crate::observations::Observations;
 use crate::readiness::Readiness;
 use crate::status::Outcome;
@@ -53,6 +54,11 @@ impl Facts {
         let readiness = observed.readiness(now, spec);
         let operators = operators(identity, me, observed);
         let needed = identity.threshold.max(qbft::quorum(operators.len()));
+        let mut changes = observed.changes.clone();
+        for change in &mut changes {
+            change.title = with_nicknames(&change.title, &operators);
+            change.state = with_nicknames(&change.state, &operators);
+        }
         let history = &observed.history;
         let slashed = history.validators.iter().filter(|validator| validator.is_slashed);
         let unslashed = history.validators.iter().filter(|validator| !validator.is_slashed);
@@ -83,7 +89,7 @@ impl Facts {
             risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
-            changes: observed.changes.clone(),
+            changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             lapses: observed.lapses.clone(),
             is_split: !overview.split.is_empty(),

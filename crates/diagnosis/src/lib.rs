@@ -26,6 +26,7 @@ pub mod gloas;
 pub mod history;
 mod identity;
 pub mod losses;
+mod nicknames;
 mod nodes;
 pub mod observations;
 pub mod protocol;
@@ -41,6 +42,7 @@ pub mod words;
 
 pub use facts::Facts;
 pub use identity::Identity;
+pub use nicknames::with_nicknames;
 pub use observations::Observations;
 pub use readiness::Readiness;
 pub use status::NodeStatus;

@@ -69,6 +69,11 @@ impl NodeStatus {
         self.verdict.is_working.unwrap_or(self.ready.is_ready)
     }
 
+    /// All operators with their nicknames. Empty for the first release.
+    pub fn operators(&self) -> Vec<String> {
+        self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
+    }
+
     /// Whether the node runs this lock. The node of another cluster may answer at a monitoring address.
     pub fn runs_lock(&self, lock_hash: Root) -> bool {
         self.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(lock_hash))

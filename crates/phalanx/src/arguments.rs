@@ -62,7 +62,7 @@ pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal, RehearsalPace};
 pub(crate) use relay::Relay;
 pub(crate) use report::{Report, ReportTable};
 pub(crate) use secret::{Secret, without_secrets};
-pub(crate) use shared::{BeaconNodes, NewKeystores, NodeFiles, P2P_PORT, Signing, ValidatorApi};
+pub(crate) use shared::{BeaconNodes, NewKeystores, NodeFiles, P2P_PORT, RunningNode, Signing, ValidatorApi};
 pub(crate) use slashing::{
     Slashing, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
 };
@@ -277,7 +277,7 @@ pub(crate) enum LogColor {
 #[derive(Debug, Args)]
 pub(crate) struct StatusOf {
     #[command(flatten)]
-    pub(crate) running: shared::RunningNode,
+    pub(crate) running: RunningNode,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,

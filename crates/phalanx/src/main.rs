@@ -36,6 +36,7 @@
 mod arguments;
 mod command;
 mod fleet;
+mod help_lines;
 mod ownership;
 mod passphrase;
 mod settings;
@@ -101,7 +102,7 @@ fn main() -> ExitCode {
     let is_final = error.is::<clap::Error>()
         || error.downcast_ref().is_some_and(node::Error::is_final)
         || settings.is_about_mistyped_path(&text);
-    logging::last_words(&settings.with_remedy(text));
+    logging::last_words(&help_lines::split_remedies(&settings.with_remedy(text)));
     ExitCode::from(if is_final { 2 } else { 1 })
 }
 

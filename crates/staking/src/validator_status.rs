@@ -17,6 +17,7 @@ mod rules;
 mod stages;
 #[cfg(test)]
 mod tests;
+mod top_ups;
 mod transaction;
 
 pub use exits::{exit_forecast, sync_committee_warning};

@@ -199,7 +199,8 @@ pub fn last_words(text: &str) {
 
 /// An error as a line of the log, so that programs which parse the file can read it too.
 fn error_line(text: &str, format: Format) -> String {
-    let (time, text) = (timestamp(), text.strip_prefix("error: ").unwrap_or(text));
+    let time = timestamp();
+    let text = text.strip_prefix("error: ").unwrap_or(text).replace("\nhelp: ", "; help: ");
     match format {
         Format::Console => format!("{time} ERROR {text}\n"),
         Format::Logfmt => format!("ts={time} level=error msg={text:?}\n"),

@@ -205,6 +205,8 @@ pub(crate) struct Decline {
     pub(crate) chosen: Chosen,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) running: RunningNode,
 }
 
 /// Flags of `phalanx changes`.
@@ -215,4 +217,6 @@ pub(crate) struct Changes {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) running: RunningNode,
 }

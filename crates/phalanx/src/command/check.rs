@@ -88,7 +88,7 @@ fn page(findings: &[Finding]) -> String {
     let title = match findings.iter().map(|finding| finding.verdict).max() {
         Some(Verdict::Wrong) => format!("Something is wrong: {} and {warnings}", count(faults, "fault")),
         Some(Verdict::Starting) => format!("The node is starting: no fault and {warnings}"),
-        Some(Verdict::Poor) => format!("Nothing is wrong: no fault and {warnings}"),
+        Some(Verdict::Poor) => format!("{warnings} below can cost duties or money"),
         Some(Verdict::Good) | None => "All is well".to_owned(),
     };
     let parts = [Verdict::Good, Verdict::Poor, Verdict::Starting, Verdict::Wrong]
@@ -134,7 +134,7 @@ poor   port: seen
 
 WRONG  clock: seen"
         );
-        assert!(page(&findings[1..]).starts_with("Nothing is wrong: no fault and 1 warning\n"));
+        assert!(page(&findings[1..]).starts_with("1 warning below can cost duties or money\n"));
         assert_eq!(page(&findings[3..]), "All is well\n\ngood   spec: seen");
     }
 }

@@ -80,8 +80,14 @@ impl Said {
     fn failed(self, code: i32, parts: &[&str]) -> Said {
         assert_eq!(self.code, Some(code), "stdout: {}\nstderr: {}", self.stdout, self.stderr);
         assert!(self.stderr.contains("error: ") && !self.stderr.contains("panicked"), "{}", self.stderr);
+        // A part may reach from the cause into a remedy.
+        let in_one_line = [". ", ": "].map(|mark| self.stderr.replace("\nhelp: ", mark));
         for part in parts {
-            assert!(self.stderr.contains(part), "expected {part:?} in: {}", self.stderr);
+            assert!(
+                self.stderr.contains(part) || in_one_line.iter().any(|line| line.contains(part)),
+                "expected {part:?} in: {}",
+                self.stderr
+            );
         }
         self
     }

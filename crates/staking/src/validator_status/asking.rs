@@ -110,7 +110,10 @@ impl Request {
             return Ok(Err(format!("{}: {}", client.endpoints().concat(), facts.problems.concat())));
         }
         match self.action {
-            Action::Compound => facts.read_pace(client).await,
+            Action::Compound => {
+                facts.read_pace(client).await;
+                facts.read_top_ups(client).await;
+            }
             Action::TopUp(_) => {
                 facts.read_pace(client).await;
                 facts.read_deposits(client, lock).await;
@@ -127,6 +130,7 @@ impl Request {
                 facts.read_pace(client).await;
                 facts.read_withdrawals(client).await;
                 facts.read_consolidations(client).await;
+                facts.read_top_ups(client).await;
             }
         }
         Ok(Ok(facts))

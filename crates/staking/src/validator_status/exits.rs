@@ -10,6 +10,7 @@ use eth::{Address, Epoch};
 use super::facts::{Facts, named};
 use super::rules::{after, sum};
 use super::stages::balance_of;
+use super::top_ups::{PAID_BACK, queued_top_ups};
 
 /// The end of the exit queue.
 struct Queue {
@@ -114,6 +115,7 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     lines.extend(sync_committee_warning(facts, &exits));
     lines.extend(validators.iter().filter_map(|target| consolidation_warning(facts, target)));
     lines.extend(payments(facts, &validators, last.ok_or(at_least)));
+    lines.extend(queued_top_ups(facts, keys, PAID_BACK));
     lines
 }
 

@@ -31,6 +31,8 @@ pub struct Facts {
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
+    /// The Gwei in the queue of deposits for each known validator, also for one that is not in the lock.
+    pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
     /// The target of each consolidation, by its source.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
     pub(super) withdrawals: Option<Vec<PendingWithdrawal>>,
@@ -63,6 +65,7 @@ impl Facts {
             active: None,
             is_finalizing: true,
             deposits: BTreeMap::new(),
+            top_ups: None,
             consolidations: None,
             withdrawals: None,
             exiting: None,
@@ -255,12 +258,32 @@ impl Facts {
         self.sync_members = Some(present.chain(coming).collect());
     }
 
+    /// Reads the deposits that wait for validators on the chain. The chain does not check their signatures.
+    pub(super) async fn read_top_ups(&mut self, client: &Client) {
+        if let Some(queue) = self.noted(client.pending_deposits().await) {
+            self.take_top_ups(&queue);
+        }
+    }
+
+    pub(super) fn take_top_ups(&mut self, queue: &[PendingDeposit]) {
+        let mut top_ups = BTreeMap::<GroupKey, u64>::new();
+        for PendingDeposit { data, .. } in queue {
+            let key = GroupKey(data.pubkey);
+            if self.validators.contains_key(&key) {
+                let total = top_ups.entry(key).or_default();
+                *total = total.saturating_add(data.amount);
+            }
+        }
+        self.top_ups = Some(top_ups);
+    }
+
     /// Reads all that the forecast of an exit needs.
     pub async fn read_for_exits(&mut self, client: &Client) {
         self.read_pace(client).await;
         self.read_withdrawals(client).await;
         self.read_consolidations(client).await;
         self.read_sync_committees(client).await;
+        self.read_top_ups(client).await;
         let is_exiting = |validator: &Validator| validator.status == ValidatorStatus::ActiveExiting;
         let listed = self.noted(client.exiting_validators().await);
         self.exiting = listed.map(|listed| listed.into_iter().filter(is_exiting).collect());

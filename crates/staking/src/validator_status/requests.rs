@@ -17,6 +17,7 @@ use super::exits::{exit_forecast, of_age, withdrawn_from};
 use super::facts::{Facts, named};
 use super::rules::{MAX_STAKE, sum};
 use super::stages::{balance_of, still_queued};
+use super::top_ups::{ADDED_LATER, PAID_BACK, queued_top_ups};
 use super::transaction::Transaction;
 use crate::burn::{self, Money};
 use crate::contracts::DEPOSIT_CONTRACT;
@@ -144,7 +145,8 @@ impl Request {
         if facts.withdrawals.is_none() && !matches!(self.action, Action::TopUp(_) | Action::Compound) {
             return Err(unknown(facts, "which partial withdrawals wait"));
         }
-        let (transactions, notes) = match self.action {
+        let keys: Vec<GroupKey> = validators.iter().map(|one| one.key).collect();
+        let (transactions, mut notes) = match self.action {
             Action::TopUp(gwei) => self.top_up(lock, facts, &validators, gwei)?,
             Action::Compound => compound(&validators)?,
             Action::Consolidate(target) => {
@@ -153,7 +155,6 @@ impl Request {
             Action::Withdraw(gwei) => withdraw(facts, &validators, gwei)?,
             Action::Exit => {
                 validators.iter().try_for_each(|one| one.require_free_to_leave(facts))?;
-                let keys: Vec<GroupKey> = validators.iter().map(|one| one.key).collect();
                 let exits = validators.iter().map(|one| Transaction::withdrawal(one.address, one.key, 0));
                 (
                     exits.collect(),
@@ -161,6 +162,16 @@ impl Request {
                 )
             }
         };
+        match self.action {
+            Action::Compound | Action::Withdraw(_) => notes.extend(queued_top_ups(facts, &keys, ADDED_LATER)),
+            Action::Consolidate(target) => {
+                notes.extend(queued_top_ups(facts, &keys, PAID_BACK));
+                notes.extend(queued_top_ups(facts, &[find(lock, facts, target, true)?.key], ADDED_LATER));
+                notes.dedup();
+            }
+            // Their own notes name the queue.
+            Action::TopUp(_) | Action::Exit => {}
+        }
         Ok(Checked { chain_id: chain_id(lock, facts)?, transactions, notes })
     }
 

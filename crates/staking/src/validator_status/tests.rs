@@ -93,6 +93,7 @@ impl Scene {
 
     fn queue(&mut self, queue: &[PendingDeposit]) {
         self.facts.take_deposits(&self.lock, queue);
+        self.facts.take_top_ups(queue);
     }
 
     fn withdrawing(&mut self, index: u64, whole_eth: u64, epoch: u64) {
@@ -452,4 +453,31 @@ fn a_network_that_is_not_built_in_never_gets_the_chain_id_or_the_contract_of_ano
     assert_eq!((made.chain_id, made.transactions[0].to), (7_007, STRANGER));
     scene.lock.definition.fork_version = cluster::network::REHEARSAL.genesis_fork_version;
     assert_eq!(scene.ask(top_up, &[0], None).expect("allowed").chain_id, 1_337);
+}
+
+#[test]
+fn every_step_that_cannot_be_undone_names_the_deposits_in_the_queue() {
+    let into_first = Action::Consolidate(at(0));
+    for (action, named, topped_up, fate) in [
+        (Action::Exit, 1, 1, "will earn nothing"),
+        (into_first, 7, 7, "will earn nothing"),
+        (into_first, 7, 0, "not in the balance yet"),
+        (Action::Compound, 1, 1, "not in the balance yet"),
+        (Action::Withdraw(ETH), 0, 0, "not in the balance yet"),
+    ] {
+        let mut scene = Scene::active();
+        let notes =
+            |scene: &Scene| scene.ask(action, &[named], None).expect("it is allowed").notes.join("\n");
+        assert!(!notes(&scene).contains("deposits"), "{}", notes(&scene));
+        let mut deposit = scene.ours(50, 0);
+        deposit.data.pubkey = scene.key(topped_up).0;
+        scene.queue(&[deposit, deposit]);
+        let said = notes(&scene);
+        assert!(
+            said.contains(&format!("100 ETH for validator {topped_up} still wait")) && said.contains(fate),
+            "{said}"
+        );
+        scene.facts.top_ups = None;
+        assert!(notes(&scene).contains("does not tell whether further deposits wait"));
+    }
 }

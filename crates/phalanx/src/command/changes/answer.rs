@@ -86,7 +86,7 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
         screen::is_open(entry) && entry.needed.operators.contains(&me) && !entry.against().contains(&me)
     };
     let entry = pending_changes.choose(&arguments.chosen, fits, "no suggestion waits for you")?;
-    say_no(&mut pending_changes, &entry, arguments.chosen.yes)
+    say_no(&mut pending_changes, &entry, arguments)
 }
 
 /// Withdraws this operator's own suggestion, or its invitation.
@@ -114,10 +114,15 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
         OperatorName::at(entry.author.0),
         entry.id
     );
-    say_no(&mut pending_changes, &entry, chosen.yes)
+    say_no(&mut pending_changes, &entry, arguments)
 }
 
-fn say_no(pending_changes: &mut PendingChanges<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitCode> {
+fn say_no(
+    pending_changes: &mut PendingChanges<'_>,
+    entry: &Entry,
+    arguments: &Decline,
+) -> anyhow::Result<ExitCode> {
+    let yes = arguments.chosen.yes;
     let (id, me) = (entry.id, pending_changes.board().me());
     if entry.said(Kind::Decline).contains(&me) {
         terminal::say(&format!("You have declined {id} already."))?;
@@ -130,7 +135,8 @@ fn say_no(pending_changes: &mut PendingChanges<'_>, entry: &Entry, yes: bool) ->
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
-    consent::print_for_decision(&screen::head(pending_changes.board(), entry, &[]), !yes)?;
+    let head = screen::head(pending_changes.board(), entry, &pending_changes.operators(&arguments.running));
+    consent::print_for_decision(&pending_changes.with_nicknames(&head), !yes)?;
     if !yes {
         terminal::confirm(question, "yes")?;
     }

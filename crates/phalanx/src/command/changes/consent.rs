@@ -101,7 +101,7 @@ pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -
 
 impl CheckedChange {
     fn new(pending_changes: &PendingChanges<'_>, approver: &Approver) -> CheckedChange {
-        CheckedChange { operators: pending_changes.operators(approver), ..CheckedChange::default() }
+        CheckedChange { operators: pending_changes.operators(&approver.running), ..CheckedChange::default() }
     }
 
     /// Checks a change of any kind.
@@ -232,7 +232,7 @@ impl CheckedChange {
         // After the approval, the node runs without its sandbox until the change is over. So ask the operator to check that the suggestion
         // is genuine.
         checked.notes.push(
-            "Your node restarts, and is not confined until the change is over. So confirm the suggestion with its author outside Phalanx."
+            "Your node restarts, and runs without its sandbox until the change ends. So ask the author first, by phone or face to face."
                 .to_owned(),
         );
         let last_note =
@@ -339,7 +339,7 @@ impl CheckedChange {
         parts.extend(self.paragraphs(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
-        print_for_decision(&parts.join("\n\n"), will_ask)?;
+        print_for_decision(&pending_changes.with_nicknames(&parts.join("\n\n")), will_ask)?;
         Ok(number)
     }
 

@@ -27,7 +27,10 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         terminal::say(&if entries.is_empty() {
             none.to_owned()
         } else {
-            screen::table(pending_changes.board(), &entries)
+            diagnosis::with_nicknames(
+                &screen::table(pending_changes.board(), &entries),
+                &pending_changes.operators(&arguments.running),
+            )
         })?;
         if let Some(pending) = PendingInvitation::unused(&pending_changes.stored) {
             let until = utc_time(pending.expires.into());

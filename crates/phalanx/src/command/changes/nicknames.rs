@@ -16,7 +16,7 @@ impl Nicknames {
     }
 
     pub(in crate::command) fn of_status(status: &diagnosis::NodeStatus) -> Nicknames {
-        Nicknames::new(status.peers.iter().map_while(|peer| peer.operator.clone()).collect())
+        Nicknames::new(status.operators())
     }
 
     /// A node may take the nickname of another, or one that reads like a number. Such a nickname names nobody.

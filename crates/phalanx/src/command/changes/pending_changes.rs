@@ -1,6 +1,6 @@
 //! The suggestions of this operator's node, as its files have them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
@@ -13,7 +13,7 @@ use store::ledger_control::LedgerControl;
 use tokio::runtime::Runtime;
 
 use crate::arguments::values::Operator;
-use crate::arguments::{Approver, Chosen, NodeFiles, SuggestFlags};
+use crate::arguments::{Chosen, NodeFiles, RunningNode, SuggestFlags};
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
@@ -39,6 +39,7 @@ pub(super) struct PendingChanges<'a> {
     pub(super) key: NodeKey,
     pub(super) stored: StoredBoard,
     pub(super) runtime: Runtime,
+    operators: OnceLock<Vec<String>>,
 }
 
 impl<'a> PendingChanges<'a> {
@@ -46,7 +47,7 @@ impl<'a> PendingChanges<'a> {
         let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
         ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
         let stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
-        Ok(PendingChanges { node, lock, key, stored, runtime: runtime()? })
+        Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, operators: OnceLock::new() })
     }
 
     pub(super) fn board(&self) -> &Board {
@@ -63,13 +64,21 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// The operators with their nicknames, which only the running node knows. Empty if it does not answer.
-    pub(super) fn operators(&self, approver: &Approver) -> Vec<String> {
+    pub(super) fn operators(&self, running: &RunningNode) -> Vec<String> {
+        self.operators.get_or_init(|| self.ask_operators(running)).clone()
+    }
+
+    /// The text with the nicknames that [`PendingChanges::operators`] has learned.
+    pub(super) fn with_nicknames(&self, text: &str) -> String {
+        diagnosis::with_nicknames(text, self.operators.get().map_or(&[], Vec::as_slice))
+    }
+
+    fn ask_operators(&self, running: &RunningNode) -> Vec<String> {
         if !self.is_node_running() {
             return Vec::new();
         }
         let asked = async {
-            tokio::time::timeout(NAMES, setup::monitoring::fetch_status(approver.running.monitoring_address))
-                .await
+            tokio::time::timeout(NAMES, setup::monitoring::fetch_status(running.monitoring_address)).await
         };
         let status: diagnosis::NodeStatus =
             self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
@@ -90,7 +99,7 @@ impl<'a> PendingChanges<'a> {
             Operator::Number(number) => Ok(*number),
             // A node may take the nickname of another, which only a person who sees the screen would notice.
             Operator::Name(name) if flags.yes => number_of(name, &by_keys, &[]),
-            Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver)),
+            Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver.running)),
         };
         let mut numbers = Vec::new();
         for operator in named {

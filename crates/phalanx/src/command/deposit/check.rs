@@ -28,12 +28,14 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     let address = arguments.running.monitoring_address;
-    let status = runtime.block_on(setup::monitoring::fetch_status(address))?;
+    let status: diagnosis::NodeStatus = runtime.block_on(setup::monitoring::fetch_status(address))?;
     let no_node =
         || setup::monitoring::Error::NoStatus { address, why: "another program answers there".to_owned() };
+    let operators: Vec<String> = status.operators().iter().map(|name| terminal::one_line(name)).collect();
+    let say = |text: &str| terminal::say(&diagnosis::with_nicknames(text, &operators));
     let view = ClusterView::of(status).ok_or_else(no_node)?;
     if let Some((operators, time)) = view.switching() {
-        terminal::say(&format!(
+        say(&format!(
             "Pay nothing yet: the nodes restart in turns to take the new validators.\nStill to come: {}.\nAsk again after {}.",
             setup::joining::listed(&operators),
             cluster::utc_time(time)
@@ -46,14 +48,14 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let advised = funding::advise(&lock, &nodes, &chain.observations);
     let withheld = advice::backups_first(&advised, &nodes, &view.with_backup(&lock, Some(false)));
     if let Some(text) = withheld.filter(|_| !arguments.without_backups) {
-        terminal::say(&text)?;
+        say(&text)?;
         return Ok(ExitCode::FAILURE);
     }
     let text = match &advised {
         Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
         Err(obstacle) => advice::obstacle_text(obstacle, &nodes, &chain.problems),
     };
-    terminal::say(&(advice::untold_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
+    say(&(advice::untold_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
     Ok(if advised.is_ok_and(|advice| advice.asks_for_payment()) {
         ExitCode::SUCCESS
     } else {

@@ -91,11 +91,18 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     if arguments.json {
         terminal::say(&serde_json::to_string_pretty(&rows)?)?;
     } else {
-        terminal::say(&table(&rows, lock.definition.threshold))?;
+        let status: diagnosis::NodeStatus = runtime
+            .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))
+            .unwrap_or_default();
+        let mut operators = Vec::new();
+        if status.runs_lock(lock.lock_hash) {
+            operators.extend(status.operators().iter().map(|name| terminal::one_line(name)));
+        }
+        terminal::say(&diagnosis::with_nicknames(&table(&rows, lock.definition.threshold), &operators))?;
         let staying = rows.iter().filter(|row| row.stage <= Stage::Active);
         let staying: BTreeSet<GroupKey> = staying.map(|row| row.public_key).collect();
         for sentence in record.in_words(&lock, |key| staying.contains(key)) {
-            terminal::say(&format!("Note: {sentence}"))?;
+            terminal::say(&format!("Note: {}", diagnosis::with_nicknames(&sentence, &operators)))?;
         }
     }
     Ok(ExitCode::SUCCESS)

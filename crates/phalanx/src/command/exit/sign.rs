@@ -42,7 +42,10 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
         None => arguments.validator_api.url(),
     };
     if api_url.is_none() && arguments.output_dir.is_none() {
-        bail!("the node runs with --no-validator-api, so it takes no exit: write a file with --output-dir");
+        bail!(
+            "the node runs with --no-validator-api, so it takes no exit from this command. To exit now, run `phalanx suggest exit`. \
+               To keep the signature in a file, add --output-dir"
+        );
     }
     let is_offline = arguments.offline || arguments.beacon.endpoints().urls.is_empty();
     let Planned { exits, spec, description } =

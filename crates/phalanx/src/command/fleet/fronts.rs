@@ -119,11 +119,15 @@ pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
 }
 
 pub(super) fn failure(output: &Output) -> anyhow::Error {
-    anyhow::Error::msg(
-        said(output, "error: ")
-            .pop()
-            .unwrap_or_else(|| format!("the command has ended with {}", output.status)),
-    )
+    let Some(mut error) = said(output, "error: ").pop() else {
+        return anyhow::anyhow!("the command has ended with {}", output.status);
+    };
+    // A cluster has one line on a fleet's screen, so the remedies join their cause again.
+    for remedy in said(output, "help: ") {
+        error.push_str(if remedy.starts_with(char::is_uppercase) { ". " } else { ": " });
+        error.push_str(&remedy);
+    }
+    anyhow::Error::msg(error)
 }
 
 /// What the command prints with `--json`, and its warnings.

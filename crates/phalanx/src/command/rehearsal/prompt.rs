@@ -89,7 +89,10 @@ impl Prompt {
                 Ok(Line::Quit) => break,
                 line => {
                     if let Err(error) = line.and_then(|line| self.carry_out(line)) {
-                        terminal::say(&format!("error: {}", terminal::in_full(&error)))?;
+                        terminal::say(&crate::help_lines::split_remedies(&format!(
+                            "error: {}",
+                            terminal::in_full(&error)
+                        )))?;
                     }
                 }
             }

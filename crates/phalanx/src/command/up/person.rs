@@ -68,6 +68,11 @@ impl Person {
             Role::First(first) => (first.terms().hash(), 0, text::summary(first.terms())),
             Role::Other(other) => (other.invitation().terms, other.invitation().operator.0, String::new()),
         };
+        if let Role::First(first) = role
+            && let Some(warning) = text::mainnet_warning(first.terms())
+        {
+            eprintln!("{warning}");
+        }
         let consent = Consent::of(arguments);
         // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.
         if consent.accepts_any_nodes(&terms.to_string()) {
@@ -97,7 +102,12 @@ impl Operator for Person {
                     terminal::say(&text::invitations(&invitations, &self.summary, self.shows_qr_codes, hash))
                 }
             },
-            Progress::Terms(terms) => terminal::say(&text::terms(&terms)),
+            Progress::Terms(terms) => {
+                if let Some(warning) = text::mainnet_warning(&terms) {
+                    eprintln!("{warning}");
+                }
+                terminal::say(&text::terms(&terms))
+            }
             Progress::Missing(operators) => {
                 eprintln!("waiting for {} to join", listed(&operators));
                 Ok(())

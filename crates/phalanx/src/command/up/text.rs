@@ -82,6 +82,17 @@ pub(super) fn terms(terms: &Terms) -> String {
     format!("You are invited to run {}.", summary(terms))
 }
 
+/// The README's warning, for terms on mainnet.
+pub(super) fn mainnet_warning(terms: &Terms) -> Option<&'static str> {
+    if terms.network().ok()?.name != "mainnet" {
+        return None;
+    }
+    Some(
+        "warning: do not stake with Phalanx on mainnet yet. It has had no audit, and has not run on a public network\n\
+         help: try it without real money, in `phalanx rehearsal` or in a new cluster with --network hoodi",
+    )
+}
+
 /// The terms in half a sentence.
 pub(super) fn summary(terms: &Terms) -> String {
     let network = terms.network().map_or_else(|why| why, |network| network.name.into_owned());

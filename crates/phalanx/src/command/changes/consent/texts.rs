@@ -118,9 +118,13 @@ pub(in crate::command::changes) fn describe_next_steps(
     } else {
         "Ask them to type this"
     };
-    let longer_id = &id.hex()[..SAFE_DIGITS];
-    format!(
-        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}\n\
-         With --yes, name it by these digits: {longer_id}"
-    )
+    let approvers = pending_changes.with_nicknames(&approvers);
+    let mut text = format!(
+        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}"
+    );
+    let is_for_script = !std::io::IsTerminal::is_terminal(&std::io::stdout());
+    if is_for_script {
+        text.push_str(&format!("\nWith --yes, name it by these digits: {}", &id.hex()[..SAFE_DIGITS]));
+    }
+    text
 }

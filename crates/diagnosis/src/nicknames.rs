@@ -1,0 +1,89 @@
+//! Adds nicknames to a text that names operators by their numbers. Only a running node knows the nicknames, and operators count from zero,
+//! so a number alone is easily taken for the wrong person.
+
+use crate::words::listed;
+
+/// After these words a number is a place in the cluster after a change, which is not yet anybody's.
+const BEFORE_A_FUTURE_NUMBER: [&str; 2] = ["becomes ", "joins as "];
+
+/// The text with each operator's full name. `names` are those of the status, such as `operator 2 (anna, iron-horse)`.
+pub fn with_nicknames(text: &str, names: &[String]) -> String {
+    let mut named = String::new();
+    let mut rest = text;
+    // The first letter may be a capital, and stays as it is.
+    while let Some((before, after)) = rest.split_once("perator") {
+        named.push_str(before);
+        let earlier = before.trim_end_matches(['o', 'O']);
+        let is_future = BEFORE_A_FUTURE_NUMBER.iter().any(|words| earlier.ends_with(words));
+        let is_in_command = earlier.ends_with('-');
+        match full_names(after, names) {
+            Some((full, after_numbers)) if !is_future && !is_in_command => {
+                named.extend(full.chars().skip(1));
+                rest = after_numbers;
+            }
+            _ => {
+                named.push_str("perator");
+                rest = after;
+            }
+        }
+    }
+    named + rest
+}
+
+/// Reads what follows the word "operator", as in ` 2 (iron-horse)` or `s 1, 2 and 3`. Returns those operators' names and the text after
+/// them, if any of them has a nickname.
+fn full_names<'a>(text: &'a str, names: &[String]) -> Option<(String, &'a str)> {
+    let (first, mut rest) = number(text.strip_prefix("s ").or(text.strip_prefix(' '))?)?;
+    let mut found = vec![names.get(first)?];
+    if text.starts_with('s') {
+        while let Some((next, after)) =
+            rest.strip_prefix(", ").or(rest.strip_prefix(" and ")).and_then(number)
+        {
+            found.push(names.get(next)?);
+            rest = after;
+        }
+    } else if let Some((inside, after)) = rest.strip_prefix(" (").and_then(|rest| rest.split_once(')'))
+        && found[0].ends_with(&format!("{inside})"))
+    {
+        rest = after;
+    }
+    if !found.iter().any(|name| name.contains(", ")) {
+        return None;
+    }
+    Some((listed(found.into_iter().cloned()), rest))
+}
+
+fn number(text: &str) -> Option<(usize, &str)> {
+    let (digits, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    Some((digits.parse().ok()?, rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_present_operator_gets_its_nickname_once() {
+        let names = ["operator 0 (anna, red-fox)", "operator 1 (old-oak)", "operator 2 (operator 0, elk)"]
+            .map(String::from);
+        for (text, expected) in [
+            ("Operator 0 leaves", "Operator 0 (anna, red-fox) leaves"),
+            ("operator 0 (red-fox) leaves", "operator 0 (anna, red-fox) leaves"),
+            ("of operator 0 (new key shares)", "of operator 0 (anna, red-fox) (new key shares)"),
+            ("operators 0 and 1, and you", "operator 0 (anna, red-fox) and operator 1 (old-oak), and you"),
+            ("operator 2 becomes operator 0", "operator 2 (operator 0, elk) becomes operator 0"),
+        ] {
+            assert_eq!(with_nicknames(text, &names), expected);
+            assert_eq!(with_nicknames(expected, &names), expected);
+        }
+        for text in [
+            "a newcomer joins as operator 0",
+            "operator 1",
+            "operator 10",
+            "3 of the 4 operators",
+            "remove-operator 0",
+        ] {
+            assert_eq!(with_nicknames(text, &names), text);
+        }
+    }
+}
