@@ -50,6 +50,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.
     ("model", ""),
+    ("fixtures", "eth bls qbft cluster duty wire"),
     // No crate may use it, because its protocol is unreviewed.
     ("threshold-xmss", "qbft"),
 ];

@@ -33,9 +33,6 @@ mod earnings;
 mod error;
 mod exit_record;
 mod fees;
-#[cfg(test)]
-#[path = "../../store/src/fixtures.rs"]
-mod fixtures;
 mod gloas;
 mod graffiti;
 mod heard;

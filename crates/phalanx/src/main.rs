@@ -35,6 +35,7 @@
 
 mod arguments;
 mod command;
+mod environment;
 mod fleet;
 mod help_lines;
 mod ownership;
@@ -45,11 +46,10 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-use telemetry::logging::{self, Format};
-
 use arguments::{Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing};
+use clap::error::ErrorKind;
 use settings::Settings;
+use telemetry::logging::{self, Format};
 
 fn main() -> ExitCode {
     if let Err(error) = node::process::prepare() {

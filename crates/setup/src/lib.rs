@@ -22,10 +22,6 @@ pub mod backup;
 pub mod ceremony;
 pub mod check;
 mod error;
-#[cfg(test)]
-#[path = "../../store/src/fixtures.rs"]
-#[allow(dead_code, reason = "other crates use the rest")]
-mod fixtures;
 pub mod gloas;
 pub mod joining;
 pub mod keymanager;

@@ -19,10 +19,6 @@ mod contracts;
 pub mod deposits;
 mod error;
 pub mod execution;
-#[cfg(test)]
-#[path = "../../store/src/fixtures.rs"]
-#[allow(dead_code, reason = "other crates use the rest")]
-mod fixtures;
 pub mod validator_status;
 
 pub use error::Error;

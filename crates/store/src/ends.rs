@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn a_void_change_outlasts_a_release_that_drops_the_field() {
         let place = tempfile::tempdir().expect("a directory");
-        let (data, cluster) = (DataDirectory::at(place.path()), crate::fixtures::cluster());
+        let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
         let known = || read(&data, &cluster.lock, &cluster.nodes[0].key).expect("it is read");
         let (mut ends, id) = (known(), Id(Root([7; 32])));
         ends.mark_abandoned(id);

@@ -29,14 +29,13 @@ use eth::{
     Address, Container as _, Root, SignedValidatorRegistration, ValidatorRegistration, Version,
     registration_domain, signing_root,
 };
+pub use proposer_preferences::{GasLimits, PreferenceStore};
+pub use registrations::Registrations;
 use serde::{Deserialize, Serialize};
 use signer::KeyTable;
 
 use crate::clock::unix_now;
 use crate::{DataDirectory, Error, directory, names};
-
-pub use proposer_preferences::{GasLimits, PreferenceStore};
-pub use registrations::Registrations;
 
 /// The maximum size of the file of registrations, which is enough for 100,000 of them.
 const MAX_BYTES: u64 = 64 << 20;
@@ -273,9 +272,10 @@ pub fn effective(
 
 #[cfg(test)]
 mod tests {
+    use fixtures::{cluster, registration};
+
     use super::*;
     use crate::cluster_files::key_table;
-    use crate::fixtures::{cluster, registration};
 
     #[test]
     fn the_newest_valid_registration_of_a_validator_counts() {

@@ -41,8 +41,6 @@ mod error;
 pub mod exit_record;
 pub mod exits;
 pub mod fees;
-#[cfg(test)]
-mod fixtures;
 pub mod formats;
 pub mod learned_addresses;
 pub mod ledger_control;

@@ -6,14 +6,12 @@
 #[allow(dead_code)]
 #[path = "../../tests/it/cluster.rs"]
 mod cluster;
-#[allow(dead_code)]
-#[path = "../../../wire/tests/it/samples.rs"]
-mod samples;
 
 use std::fs;
 use std::time::Duration;
 
 use ::duty::ConsensusMessage;
+use fixtures::samples;
 use net::{Event, To};
 use qbft::PeerIndex;
 use tokio::runtime::Runtime;

@@ -10,6 +10,7 @@ mod node;
 use ::cluster::create::{Options, Secrets, create};
 use ::cluster::{Network, NewCluster};
 use eth::Address;
+use fixtures::samples::key;
 use net::ceremony::{Config, Event, Host};
 use net::{HostConfig, Limits, PeerConfig};
 use qbft::PeerIndex;
@@ -18,7 +19,6 @@ use tokio::sync::mpsc;
 use wire::ceremony::CharonVersion;
 
 use crate::cluster::TIMEOUT;
-use crate::samples::key;
 
 /// One operator's host and its events.
 pub(crate) struct Operator {

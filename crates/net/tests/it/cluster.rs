@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use fixtures::samples::{group_key, key, spec};
 use net::{Config, Event, Host, HostConfig, Limits, Multiaddr, NodeInfo, PeerConfig};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
-
-use crate::samples::{group_key, key, spec};
 
 /// The longest wait of any test.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);

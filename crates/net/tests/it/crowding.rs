@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use fixtures::samples::{key, prepare};
 use futures::stream::FuturesUnordered;
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::core::muxing::SubstreamBox;
@@ -10,7 +11,6 @@ use tokio::net::TcpSocket;
 
 use crate::cluster::{TIMEOUT, config, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{key, prepare};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_at_an_unknown_address_connects_while_silent_strangers_have_all_places() {

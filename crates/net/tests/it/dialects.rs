@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use duty::{ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Signed};
 use eth::Slot;
+use fixtures::samples::{attester, attester_value, key, partials, prepare, proposal, status};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::SubstreamBox;
 use net::{Class, Event, Limits, To};
@@ -15,7 +16,6 @@ use crate::cluster::{Node, TIMEOUT, connected, wait_until};
 use crate::hostile::host_and_raw_peer;
 use crate::hosts::{next_message, proposal_for};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{attester, attester_value, key, partials, prepare, proposal, status};
 
 const FAST: &str = "/phalanx/consensus/2.0.0";
 

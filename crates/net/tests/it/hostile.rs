@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use fixtures::samples::{key, partials, prepare};
 use futures::AsyncWriteExt;
 use net::{Class, Config, Event, Limits, To};
 use tokio::io::copy_bidirectional;
@@ -11,7 +12,6 @@ use tokio::time::Instant;
 
 use crate::cluster::{Node, config, connected, knowing, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{key, partials, prepare};
 
 /// Limits with a short deadline for stalled messages.
 fn hasty() -> Limits {
@@ -169,17 +169,17 @@ async fn a_flood_fills_only_its_own_queue() {
 async fn entries_of_another_peers_share_are_refused() {
     let (mut node, peer) = host_and_raw_peer(Limits::default()).await;
     let codec =
-        wire::charon::Codec::new(crate::samples::keys(2), std::sync::Arc::new(crate::samples::spec()));
+        wire::charon::Codec::new(fixtures::samples::keys(2), std::sync::Arc::new(fixtures::samples::spec()));
     let mut set = partials(1, 100);
-    let foreign = partials(0, 100).partials.remove(&crate::samples::group_key(2)).expect("in the sample");
-    set.partials.insert(crate::samples::group_key(2), foreign);
+    let foreign = partials(0, 100).partials.remove(&fixtures::samples::group_key(2)).expect("in the sample");
+    set.partials.insert(fixtures::samples::group_key(2), foreign);
     peer.send(Class::Partials.id(), &frame(&codec.encode_partials(&set))).await;
     assert!(node.wait_for_fault(1).await.ends_with("share 1 is not the sender's"));
     let kept = node.wait_for(|event| match event {
         Event::Partials { set, .. } => Some(set.partials.into_keys().collect::<Vec<_>>()),
         _ => None,
     });
-    assert_eq!(kept.await, [1, 3].map(crate::samples::group_key));
+    assert_eq!(kept.await, [1, 3].map(fixtures::samples::group_key));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

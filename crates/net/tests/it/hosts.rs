@@ -6,6 +6,7 @@ use std::time::Duration;
 use ::cluster::GroupKey;
 use duty::{ConsensusMessage, Content};
 use eth::PublicKeyBytes;
+use fixtures::samples::{attester, datum, draft, key, partials, prepare, spec};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use net::{Class, Event, Host, Limits, To};
 use prometheus_client::registry::Registry;
@@ -17,7 +18,6 @@ use crate::cluster::{
     Node, TIMEOUT, config, connected, connected_with, knowing, start, wait_until, with_host,
 };
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{attester, datum, draft, key, partials, prepare, spec};
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(20)

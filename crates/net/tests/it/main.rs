@@ -2,7 +2,6 @@
 
 #![allow(clippy::disallowed_types, reason = "a relay names the time at which a reservation ends")]
 
-mod attempts;
 mod ceremony;
 mod cluster;
 mod crowding;
@@ -15,8 +14,5 @@ mod queues;
 mod raw_peer;
 mod recurring;
 mod relays;
-#[allow(dead_code, reason = "some samples serve only the tests of `wire`")]
-#[path = "../../../wire/tests/it/samples.rs"]
-mod samples;
 mod subprotocols;
 mod watermarks;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use duty::{Duty, DutyKind, PartialSet, Signed};
 use eth::{Root, Slot};
+use fixtures::samples::{key, partials};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use net::{Class, Event, To};
 use tokio::time::Instant;
 
 use crate::cluster::{Node, TIMEOUT, config, connected, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{key, partials};
 
 /// Peer information that names no program, as Charon's does: two empty times, and the commit.
 const INFORMATION: &[u8] = b"\x1a\x00\x22\x07unknown\x2a\x00";

@@ -6,13 +6,13 @@ use std::time::Duration;
 use duty::priority::{CommonPriorities, PROPOSALS, PROTOCOLS, VERSIONS};
 use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::Slot;
+use fixtures::samples::{PRIORITY_SLOT, draft, key, keys, priorities_of, signed_priorities, spec};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use qbft::{Kind, PeerIndex};
 use wire::charon::{self, Codec};
 
 use crate::cluster::{TIMEOUT, config, connected, start};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{PRIORITY_SLOT, draft, key, keys, priorities_of, signed_priorities, spec};
 
 const NAME: &str = "/charon/priority/2.0.0";
 const FORMER_NAME: &str = "charon/priority/2.0.0";

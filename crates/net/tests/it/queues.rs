@@ -6,12 +6,12 @@ use std::time::Duration;
 use ::cluster::GroupKey;
 use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
 use eth::{Epoch, PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex, VoluntaryExit};
+use fixtures::samples::{group_key, partials, prepare, share};
 use net::{Event, Limits, To};
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
 use crate::cluster::{Node, config, connected, knowing, start, wait_until, with_host};
-use crate::samples::{group_key, partials, prepare, share};
 
 /// Peer 1 of a cluster of two and the address of peer 0, which does not listen there yet.
 async fn lonely(limits: Limits) -> (Node, Vec<net::Multiaddr>) {

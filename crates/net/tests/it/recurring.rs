@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use fixtures::attempts::{OUTCOMES, Outcome, assert_comes};
+use fixtures::samples::key;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::SubstreamBox;
 use net::{Class, Event, Limits};
 use wire::charon::PeerInfo;
 
-use crate::attempts::{OUTCOMES, Outcome, assert_comes};
 use crate::cluster::{config, start, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::key;
 
 /// What a peer sends in the place of its information.
 const FAILURES: [(&str, &[u8]); 3] = [

@@ -4,6 +4,7 @@ mod false_relay;
 
 use std::time::Duration;
 
+use fixtures::samples::{key, prepare};
 use net::{Config, Event, HostConfig, Limits, RelayHost, RelayHostConfig, RelayLimits, To};
 use prometheus_client::registry::Registry;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 use self::false_relay::FalseRelay;
 use crate::ceremony;
 use crate::cluster::{Node, config, knowing, start, wait_until, with_host};
-use crate::samples::{key, prepare};
 
 /// The keys of relays, unlike those of the nodes.
 const RELAY: u8 = 100;

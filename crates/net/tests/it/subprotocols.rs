@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use fixtures::samples::{key, partials};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::SubstreamBox;
 use net::joining::{Host, Question, QuestionLimits};
@@ -12,7 +13,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Node, TIMEOUT, config, connected, knowing, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{key, partials};
 
 const SUBPROTOCOLS: &str = "/phalanx/lane/1";
 const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 100, answer_bytes: 200 };

@@ -1,12 +1,12 @@
 //! The rollback check between hosts, and with hosts that do not speak its protocol.
 
 use duty::{InstanceId, Time, WatermarkQuery, WatermarkReply, Watermarks};
+use fixtures::samples::key;
 use net::{Class, Event, WatermarkQueryError};
 use qbft::PeerIndex;
 
 use crate::cluster::{config, connected, start};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::key;
 
 fn query() -> WatermarkQuery {
     WatermarkQuery {

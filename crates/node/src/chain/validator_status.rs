@@ -211,7 +211,6 @@ fn sentence(stage: Stage, is_consolidated: bool) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures;
 
     #[test]
     fn validators_that_change_together_share_a_line_and_an_unknown_stage_is_no_change() {

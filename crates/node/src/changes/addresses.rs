@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     fn operators() -> Vec<Operator> {
-        crate::fixtures::cluster().lock.operators().expect("the lock is valid")
+        fixtures::cluster().lock.operators().expect("the lock is valid")
     }
 
     fn given(items: &[&str]) -> Vec<PeerAddress> {

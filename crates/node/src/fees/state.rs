@@ -200,9 +200,9 @@ impl FeeState {
 #[cfg(test)]
 mod tests {
     use eth::Slot;
+    use fixtures::{cluster, registration, signed, spec};
 
     use super::*;
-    use crate::fixtures::{cluster, registration, signed, spec};
     use crate::testing::config;
 
     /// Later than the epoch in which a test runs.

@@ -6,9 +6,8 @@
 //!
 //! An intruder in a confined node cannot trigger any of these.
 
-use std::fmt;
-use std::io;
 use std::path::Path;
+use std::{fmt, io};
 
 use store::clock::unix_now;
 use store::{DataDirectory, changes, names};
@@ -186,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_node_that_has_run_confined_opens_only_by_a_setting_or_a_consent() {
-        let (place, cluster) = (tempfile::tempdir().expect("a directory"), crate::fixtures::cluster());
+        let (place, cluster) = (tempfile::tempdir().expect("a directory"), fixtures::cluster());
         let config = crate::testing::config(place.path(), &cluster, &cluster.lock.to_json());
         assert_eq!(without_the_means(&config), Ok(Some(UnconfinedReason::System("it cannot".to_owned()))));
         let required = Config { requires_confinement: true, ..config.clone() };

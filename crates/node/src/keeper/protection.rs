@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn the_passphrase_in_memory_is_used_only_if_the_keystores_on_disk_need_it() {
-        let (cluster, own) = (crate::fixtures::cluster(), ShareIndex::new(2).expect("not zero"));
+        let (cluster, own) = (fixtures::cluster(), ShareIndex::new(2).expect("not zero"));
         let shares = &cluster.nodes[1].shares;
         let another = Passphrase::new("one that the node was not started with".to_owned());
         for (on_disk, expected) in
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_journal_keeps_the_protection_with_which_it_began() {
-        let key = &crate::fixtures::cluster().nodes[1].key;
+        let key = &fixtures::cluster().nodes[1].key;
         for began_with in [None, Some(passphrase())] {
             let place = tempfile::tempdir().expect("a directory");
             let path = place.path().join("journal");

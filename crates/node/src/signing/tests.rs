@@ -10,11 +10,11 @@ use bls::SecretKey;
 use cluster::NewCluster;
 use custody::{Message, Protection, Signer as _, SigningOrder, write_directory};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
+use fixtures::cluster;
 use store::cluster_files::Membership;
 
 use super::*;
 use crate::Error;
-use crate::fixtures::cluster;
 use crate::keeper::keystores::Keystores;
 use crate::testing::{config, in_memory, no_keeper, vote, vote_request};
 

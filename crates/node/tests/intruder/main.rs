@@ -14,8 +14,6 @@
 
 #[path = "../../src/testing/config.rs"]
 mod config;
-#[path = "../../../store/src/fixtures.rs"]
-mod fixtures;
 mod requests;
 mod scene;
 #[cfg(target_os = "linux")]

@@ -17,7 +17,7 @@ use store::{backups, directory, names};
 
 use crate::arguments::values::PathToWrite;
 use crate::arguments::{Backup, Restore};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::settings::{Origin, Settings, moved};
 use crate::{passphrase, terminal};
 

@@ -16,9 +16,9 @@ use store::{cluster_files, names};
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Secret, Testnet};
-use crate::command::cluster_files::runtime;
 use crate::command::create_cluster::require_runnable;
 use crate::command::run::{check_nickname, external_addresses};
+use crate::environment::runtime;
 use crate::signals::StopSignals;
 
 /// Takes part in a ceremony until it is over, and shows its progress. Then imports the keystores into the validator

@@ -6,7 +6,7 @@ use cluster::words::count;
 use setup::check::{Confinement, Finding, Verdict};
 
 use crate::arguments::Check;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::settings::Settings;
 use crate::terminal;
 

@@ -7,19 +7,17 @@ mod wallets;
 
 use std::process::ExitCode;
 
-use anyhow::Context;
 use cluster::ClusterFile;
+pub(crate) use sign::{merge, sign, typed_data};
 use staking::burn;
 use store::cluster_files;
-use tokio::runtime::Runtime;
-
-use crate::arguments::{ClusterShow, NodeFiles, Secret};
-use crate::terminal;
-
-pub(crate) use sign::{merge, sign, typed_data};
 pub(super) use summary::{eth, paid, payments, recipients, stakes, withdrawal_addresses};
 pub(crate) use verify::verify;
 pub(super) use wallets::{network, require_signed};
+
+use crate::arguments::{ClusterShow, NodeFiles, Secret};
+use crate::environment::runtime;
+use crate::terminal;
 
 /// Prints the content of a cluster file.
 pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
@@ -52,9 +50,4 @@ fn text(file: &ClusterFile) -> String {
         ClusterFile::Definition(definition) => summary::of_definition(definition),
         ClusterFile::Lock(lock) => summary::of_lock(lock),
     }
-}
-
-/// A runtime for a command that makes few network requests.
-pub(super) fn runtime() -> anyhow::Result<Runtime> {
-    Runtime::new().context("cannot start the runtime")
 }

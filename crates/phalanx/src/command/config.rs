@@ -10,9 +10,9 @@ use store::names;
 use telemetry::logging;
 use url::Url;
 
-use super::cluster_files::runtime;
-use super::run::{config, start_log, verify_wallets};
+use super::run::{config, verify_wallets};
 use crate::arguments::{Log, Run, Secret};
+use crate::environment::{runtime, start_log};
 use crate::settings::Settings;
 use crate::terminal;
 

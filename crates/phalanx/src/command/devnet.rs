@@ -10,14 +10,14 @@ use devnet::run::{Distance, Options, Report, SignedBy};
 use eth::{Epoch, Preset, Slot, ValidatorIndex};
 use tokio_util::sync::CancellationToken;
 
-use crate::arguments::{Devnet, DevnetSigner, Log, PresetName};
-use crate::command::cluster_files::runtime;
+use crate::arguments::{Devnet, DevnetSigner, PresetName};
+use crate::environment::{runtime, start_log, terminal_log};
 use crate::signals::StopSignals;
 use crate::terminal;
 
 /// Runs a cluster and prints a report. The exit code is 0 only without missed duties and problems.
 pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
-    super::run::start_log(&terminal_log(&arguments.log))?;
+    start_log(&terminal_log(&arguments.log))?;
     let is_json = arguments.json;
     let paces_itself = arguments.slot_ms.is_none() && arguments.beacon_node.is_none();
     let mut options = options(arguments)?;
@@ -45,12 +45,6 @@ fn print_progress(progress: &impl Display, is_json: bool) {
         true => drop(writeln!(std::io::stderr(), "{progress}")),
         false => drop(terminal::say(&progress.to_string())),
     }
-}
-
-/// Logs only errors between the lines of progress, unless a level is given.
-pub(super) fn terminal_log(log: &Log) -> Log {
-    let is_default = log.log_level == "info";
-    Log { log_level: if is_default { "error".to_owned() } else { log.log_level.clone() }, ..log.clone() }
 }
 
 fn code(report: &Report) -> ExitCode {

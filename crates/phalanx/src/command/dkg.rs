@@ -12,10 +12,9 @@ use store::{cluster_files, names};
 
 use crate::arguments::{Dkg, PeerFlags};
 use crate::command::ceremony;
-use crate::command::cluster_files::{recipients, require_signed, runtime};
+use crate::command::cluster_files::{recipients, require_signed};
 use crate::command::deposit::advice::NOT_YET;
-use crate::command::devnet::terminal_log;
-use crate::command::run::start_log;
+use crate::environment::{runtime, start_log, terminal_log};
 use crate::terminal;
 
 /// Takes part in a key ceremony.

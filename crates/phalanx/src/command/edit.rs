@@ -18,13 +18,11 @@ use store::ledger_control::LedgerControl;
 use store::{DataDirectory, cluster_files, names};
 
 use crate::arguments::{Edit, EditFlags, PeerFlags};
-use crate::command::ceremony;
 use crate::command::cluster_files::recipients;
 use crate::command::deposit::advice::NOT_YET;
-use crate::command::devnet::terminal_log;
 use crate::command::dkg::peer_flags;
-use crate::command::fee_recipient;
-use crate::command::run::start_log;
+use crate::command::{ceremony, fee_recipient};
+use crate::environment::{start_log, terminal_log};
 use crate::{passphrase, terminal};
 
 /// Takes part in a change.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 
 use crate::arguments::NotifyTest;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Tries each receiver of alerts. The exit code is 0 if all have accepted.

@@ -26,9 +26,9 @@ use serde::Deserialize;
 use store::formats::Format;
 use tokio_util::sync::CancellationToken;
 
-use super::cluster_files::runtime;
 use super::partials;
 use crate::arguments::Rehearsal;
+use crate::environment::runtime;
 use crate::signals::StopSignals;
 use crate::{settings, terminal};
 

@@ -7,9 +7,9 @@ use store::names;
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::Relay;
-use crate::command::cluster_files::runtime;
 use crate::command::enr::create_key;
-use crate::command::run::{external_addresses, start_log};
+use crate::command::run::external_addresses;
+use crate::environment::{runtime, start_log};
 use crate::signals::StopSignals;
 
 /// Relays until it is stopped.

@@ -15,9 +15,10 @@ use url::Url;
 
 pub(crate) use self::greeting::CONFINED;
 use self::greeting::Greeting;
-use crate::arguments::{Command, Log, LogColor, LogFormat, P2P_PORT, Run, Secret};
-use crate::command::cluster_files::{require_signed, runtime};
+use crate::arguments::{Command, LogColor, P2P_PORT, Run, Secret};
+use crate::command::cluster_files::require_signed;
 use crate::command::version;
+use crate::environment::{runtime, start_log};
 use crate::settings::{Settings, wrong_usage};
 use crate::signals::{self, StopSignals};
 use crate::{passphrase, terminal};
@@ -155,25 +156,6 @@ pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth
         require_signed(&lock.definition, wallets).await?;
     }
     Ok(Some(lock.lock_hash))
-}
-
-/// Starts the log with these flags.
-pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
-    telemetry::logging::check_level(&log.log_level).map_err(|why| wrong_usage(&why))?;
-    let options = telemetry::logging::Options {
-        format: match log.log_format {
-            LogFormat::Console => telemetry::logging::Format::Console,
-            LogFormat::Logfmt => telemetry::logging::Format::Logfmt,
-            LogFormat::Json => telemetry::logging::Format::Json,
-        },
-        level: log.log_level.clone(),
-        color: match log.log_color {
-            LogColor::Auto => telemetry::logging::Color::Auto,
-            LogColor::Force => telemetry::logging::Color::Force,
-            LogColor::Disable => telemetry::logging::Color::Disable,
-        },
-    };
-    telemetry::logging::start(&options, log.log_output_path.as_deref()).map_err(anyhow::Error::msg)
 }
 
 /// The configuration of a node with these arguments.

@@ -20,10 +20,10 @@ use store::ledger_control::{self, LedgerContents};
 use store::{DataDirectory, directory, ledger_setup};
 
 pub(crate) use self::resume::resume;
-use super::cluster_files::runtime;
 use super::histories;
 use crate::arguments::values::PathToWrite;
 use crate::arguments::{NodeFiles, SlashingExport, SlashingImport, SlashingInit, SlashingShow};
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Declares that validators have never signed. The first start creates the ledger, because the node then knows the

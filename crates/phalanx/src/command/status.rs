@@ -14,7 +14,7 @@ use telemetry::starting;
 
 use crate::arguments::{NodeFiles, StatusOf};
 use crate::command::changes::before_first_epoch;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// The kinds of duties, each with its name in JSON and in words.

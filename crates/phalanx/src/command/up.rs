@@ -31,8 +31,8 @@ use self::role::Part;
 use self::set_up::{make_keys, prepare};
 use self::until::Until;
 use crate::arguments::Up;
-use crate::command::devnet::terminal_log;
-use crate::command::run::{self, start_log};
+use crate::command::run;
+use crate::environment::{start_log, terminal_log};
 use crate::settings::{Settings, wrong_usage};
 use crate::signals;
 

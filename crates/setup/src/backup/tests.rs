@@ -12,11 +12,10 @@ use cluster::{GroupKey, NewCluster};
 use custody::{Owner, Passphrase, Protection};
 use eth::{Epoch, Root, Slot};
 use slashing::{AttestationEpochs, Handover, Ledger, Watermark};
-use store::DataDirectory;
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
 use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
-use store::{backups, ledger_setup, names};
+use store::{DataDirectory, backups, ledger_setup, names};
 use tempfile::TempDir;
 
 use super::archive::{Sealed, seal, unpack};
@@ -64,7 +63,7 @@ fn write_node(
 
 impl Node {
     fn new(passphrase: Option<&Passphrase>) -> Node {
-        let (place, cluster) = (tempfile::tempdir().expect("a directory"), crate::fixtures::cluster());
+        let (place, cluster) = (tempfile::tempdir().expect("a directory"), fixtures::cluster());
         let directory = place.path().join("node");
         write_node(&directory, &cluster, &directory::empty_history(), passphrase);
         fs::create_dir(place.path().join("volume")).expect("made");
@@ -96,7 +95,7 @@ impl Node {
 
 /// The test cluster with new shares for node 2.
 fn next_cluster() -> NewCluster {
-    let mut next = crate::fixtures::cluster();
+    let mut next = fixtures::cluster();
     next.lock.lock_hash = Root([9; 32]);
     for ((validator, share), number) in
         next.lock.validators.iter_mut().zip(&mut next.nodes[2].shares).zip(11..)

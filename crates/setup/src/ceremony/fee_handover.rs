@@ -135,8 +135,9 @@ fn holding(
 
 #[cfg(test)]
 mod tests {
+    use fixtures::{cluster, registration};
+
     use super::*;
-    use crate::fixtures::{cluster, registration};
 
     fn files_in(place: &tempfile::TempDir) -> FeeFiles {
         FeeFiles { overrides_file: place.path().join("overrides"), data: DataDirectory::at(place.path()) }

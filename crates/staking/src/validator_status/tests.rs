@@ -15,7 +15,6 @@ use eth::{Address, DepositData, Epoch, Fork, Hash32, Preset, PublicKeyBytes, Slo
 
 use super::rules::{ETH, Rules};
 use super::*;
-use crate::fixtures;
 
 const STRANGER: Address = Address([9; 20]);
 

@@ -4,7 +4,6 @@ use change::{Action, Content, Exiting};
 use eth::{Epoch, ValidatorIndex};
 
 use super::*;
-use crate::fixtures;
 
 const NOW: u64 = 1_800_000_000;
 

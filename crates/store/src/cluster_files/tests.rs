@@ -4,10 +4,10 @@ use std::fs;
 use std::sync::Mutex;
 
 use cluster::{NewCluster, RegistrationProblem};
+use fixtures::cluster;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::fixtures::cluster;
 
 /// Signs the lock in its current state with all shares and nodes.
 fn resigned(mut lock: Lock, cluster: &NewCluster) -> Lock {

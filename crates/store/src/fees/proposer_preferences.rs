@@ -138,10 +138,10 @@ mod tests {
     use std::path::Path;
 
     use eth::{Address, Root};
+    use fixtures::{cluster, signed, spec};
 
     use super::*;
     use crate::cluster_files::key_table;
-    use crate::fixtures::{cluster, signed, spec};
 
     fn load(place: &Path, lock: &Lock) -> PreferenceStore {
         let keys = key_table(lock, Path::new("lock")).expect("valid keys");

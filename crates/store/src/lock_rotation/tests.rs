@@ -10,7 +10,7 @@ use qbft::PeerIndex;
 use super::*;
 use crate::peer_watermarks::WatermarkFile;
 use crate::row::Switch;
-use crate::{directory, ends, fixtures};
+use crate::{directory, ends};
 
 const LAST: Epoch = Epoch(12);
 

@@ -1,14 +1,11 @@
 //! What the alerts do again and again is done a second time, and again after a failure.
 
-#[path = "../../../net/tests/it/attempts.rs"]
-mod attempts;
-
 use axum::Router;
 use axum::http::StatusCode;
+use fixtures::attempts::{Attempts, OUTCOMES, Outcome, assert_comes, until};
 use futures::FutureExt;
 use futures::future::join_all;
 
-use self::attempts::{Attempts, OUTCOMES, Outcome, assert_comes, until};
 use super::message::tests::alert;
 use super::*;
 

@@ -6,12 +6,12 @@ use duty::{Content, DutyKind, Signed};
 use eth::{
     AggregateAndProof, Attestation, Container, Fork, Preset, SignatureBytes, UnsupportedFork, ValidatorIndex,
 };
+use fixtures::samples::{aggregate, datum, group_key, keys, spec_of};
 use qbft::PeerIndex;
 use wire::Reject;
 use wire::charon::{self, Codec};
 
 use crate::partials::{SIGNATURE, only, set_of, single};
-use crate::samples::{aggregate, datum, group_key, keys, spec_of};
 use crate::values::{received, set};
 
 const PRESET: Preset = Preset::Minimal;

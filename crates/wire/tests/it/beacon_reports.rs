@@ -5,11 +5,10 @@ use std::sync::Arc;
 use duty::PeerMessage;
 use duty::beacon_nodes::{BeaconReport, Checkpoints, ClientCode, Clients, Condition, EndpointReport, Role};
 use eth::{Checkpoint, Epoch, Root, Slot};
+use fixtures::samples::{keys, spec};
 use wire::Reject;
 use wire::charon::Codec;
 use wire::phalanx::encode_message;
-
-use crate::samples::{keys, spec};
 
 fn encoded(report: &BeaconReport) -> Vec<u8> {
     encode_message(&PeerMessage::BeaconNodes(report.clone()))

@@ -10,16 +10,16 @@ use eth::{
     Epoch, PayloadAttestationData, Preset, ProposerPreferences, Root, SignatureBytes, Slot,
     SubcommitteeIndex, SyncAggregatorSelectionData, ValidatorIndex, VoluntaryExit,
 };
+use fixtures::samples::{
+    aggregate, attester, contribution, datum, draft, group_key, key, keys, partials, proposal, share, spec,
+    spec_of,
+};
 use qbft::{Kind, PeerIndex};
 use wire::charon::{self, Codec, DecodedPartials};
 use wire::{Reject, phalanx};
 
 use crate::fast_messages::sized;
 use crate::partials::{SIGNATURE, single};
-use crate::samples::{
-    aggregate, attester, contribution, datum, draft, group_key, key, keys, partials, proposal, share, spec,
-    spec_of,
-};
 
 const FROM: PeerIndex = PeerIndex(1);
 const PRESET: Preset = Preset::Minimal;

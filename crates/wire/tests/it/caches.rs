@@ -7,12 +7,11 @@ use std::sync::Arc;
 use duty::priority::{CommonPriorities, PeerPriorities, SignedPriorities, Topic};
 use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::{PayloadAttestationData, Preset, Slot};
-use qbft::{Kind, PeerIndex};
-use wire::charon::{self, Codec};
-
-use crate::samples::{
+use fixtures::samples::{
     aggregate, attester_value, contribution, draft, group_key, key, keys, proposer_value, spec,
 };
+use qbft::{Kind, PeerIndex};
+use wire::charon::{self, Codec};
 
 fn priorities(peer: u8) -> SignedPriorities {
     let preferences = PeerPriorities {

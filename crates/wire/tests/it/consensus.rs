@@ -5,12 +5,11 @@ use std::sync::Arc;
 use cluster::NodeKey;
 use duty::{ConsensusMessage, Duty, DutyKind};
 use eth::Slot;
+use fixtures::samples::{attester, attester_value, draft, key, keys, prepare, proposer_value, spec};
 use qbft::limits::Excess;
 use qbft::{Draft, Hash, Kind, PeerIndex, Round};
 use wire::Reject;
 use wire::charon::{self, Codec};
-
-use crate::samples::{attester, attester_value, draft, key, keys, prepare, proposer_value, spec};
 
 fn codec() -> Codec {
     Codec::new(keys(4), Arc::new(spec()))

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use duty::{Content, DutyKind, Signed};
 use eth::{ContributionAndProof, Preset, SignatureBytes, SyncCommitteeContribution, ValidatorIndex};
+use fixtures::samples::{contribution, group_key, keys, spec, spec_of};
 use qbft::PeerIndex;
 use wire::Reject;
 use wire::charon::{self, Codec};
 
 use crate::partials::{SIGNATURE, only, set_of, single};
-use crate::samples::{contribution, group_key, keys, spec, spec_of};
 use crate::values::{received, set};
 
 const PRESET: Preset = Preset::Minimal;

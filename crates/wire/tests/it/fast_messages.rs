@@ -5,13 +5,12 @@ use std::sync::Arc;
 use duty::{ConsensusMessage, Duty, DutyKind, PeerMessage, PeerStatus, SyncHead};
 use eth::containers::minimal::gloas::BlockContents;
 use eth::{Fork, Proposal, Root, Slot};
+use fixtures::samples::{attester, attester_value, draft, key, keys, prepare, proposal, spec, status};
 use qbft::limits::Excess;
 use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
 use wire::Reject;
 use wire::charon::{self, Codec};
 use wire::phalanx::{encode_message, encode_vote, is_vote};
-
-use crate::samples::{attester, attester_value, draft, key, keys, prepare, proposal, spec, status};
 
 fn codec() -> Codec {
     Codec::new(keys(4), Arc::new(spec()))

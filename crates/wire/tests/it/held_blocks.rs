@@ -6,12 +6,12 @@ use duty::{ConsensusMessage, Content, Duty, DutyKind, Signed, Value};
 use eth::containers::gloas::SELF_BUILD;
 use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{Address, Container, EnvelopeSummary, Fork, Preset, Proposal, Root, Slot};
+use fixtures::samples::{draft, group_key, key, keys, proposal, spec};
 use qbft::{Kind, PeerIndex};
 use wire::charon::{self, Codec};
 use wire::{Reject, phalanx};
 
 use crate::partials::{SIGNATURE, only, set_of, single};
-use crate::samples::{draft, group_key, key, keys, proposal, spec};
 use crate::values::set;
 
 const BAD_HEADER: Reject = Reject::Malformed("block header");

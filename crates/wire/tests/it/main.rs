@@ -10,7 +10,6 @@ mod fast_messages;
 mod held_blocks;
 mod partials;
 mod priorities;
-mod samples;
 mod small_partials;
 mod values;
 mod vectors;

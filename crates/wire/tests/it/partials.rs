@@ -10,11 +10,10 @@ use eth::{
     ProposerPreferences, Root, SignatureBytes, SignedBuilderRequestAuth, SignedProposerPreferences, Slot,
     ValidatorIndex,
 };
+use fixtures::samples::{datum, group_key, keys, partials, proposal, share, spec};
 use qbft::PeerIndex;
 use wire::Reject;
 use wire::charon::{Codec, DecodedPartials};
-
-use crate::samples::{datum, group_key, keys, partials, proposal, share, spec};
 
 const FROM: PeerIndex = PeerIndex(1);
 

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use duty::priority::{BUILDER, CommonPriorities, PROPOSALS, PriorityError, SignedPriorities};
 use duty::{Content, DutyKind};
+use fixtures::samples::{key, keys, priorities_of, signed_priorities, spec};
 use qbft::PeerIndex;
 use wire::Reject;
 use wire::charon::{self, Codec};
-
-use crate::samples::{key, keys, priorities_of, signed_priorities, spec};
 
 fn codec() -> Codec {
     Codec::new(keys(4), Arc::new(spec()))

@@ -5,11 +5,11 @@ use eth::{
     Epoch, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, ValidatorIndex,
     VoluntaryExit,
 };
+use fixtures::samples::{keys, spec};
 use wire::Reject;
 use wire::charon::Codec;
 
 use crate::partials::{SIGNATURE, only, set_of, single};
-use crate::samples::{keys, spec};
 
 /// Checks that `signed` is encoded exactly as `data` in its set, and decoded again.
 fn written_and_read(kind: DutyKind, signed: Signed, data: &[u8]) -> Signed {

@@ -4,11 +4,10 @@ use std::sync::{Arc, LazyLock};
 
 use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::{Container, PayloadAttestationData, Slot};
+use fixtures::samples::{attester_value, datum, draft, group_key, key, keys, proposal, proposer_value, spec};
 use qbft::{Hash, Kind, PeerIndex};
 use wire::Reject;
 use wire::charon::{self, Codec};
-
-use crate::samples::{attester_value, datum, draft, group_key, key, keys, proposal, proposer_value, spec};
 
 /// Sends an encoded value in a message and returns what the peer decodes.
 pub(crate) fn received(kind: DutyKind, bytes: &[u8]) -> Result<Value, Reject> {

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eth::Slot;
+use fixtures::samples::{key, keys, spec};
 use qbft::{Draft, Hash, Kind, PeerIndex, Round};
 use serde_json::Value;
 use wire::charon::{self, Codec};
 use wire::{BindFault, Reject, ShareMap};
-
-use crate::samples::{key, keys, spec};
 
 /// A suite of the distributed validator specifications.
 fn suite(name: &str) -> Value {

@@ -1,9 +1,7 @@
 //! A mapping is checked and renewed in every protocol, and is made again when a router has been off.
 
-#[path = "../../../tests/it/attempts.rs"]
-mod attempts;
+use fixtures::attempts::{Attempts, OUTCOMES, Outcome, PATIENCE};
 
-use self::attempts::{Attempts, OUTCOMES, Outcome, PATIENCE};
 use super::*;
 
 fn routers() -> [(&'static str, Home); 4] {

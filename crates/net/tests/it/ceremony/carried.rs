@@ -2,6 +2,7 @@
 
 use ::cluster::Enr;
 use dkg::{Change, Compatibility, Plan};
+use fixtures::samples::{key, partials};
 use net::{Event, HostConfig, Subprotocol, To};
 use qbft::PeerIndex;
 use tokio::time::Instant;
@@ -11,7 +12,6 @@ use super::changing::{only_shares_are_new, plans};
 use super::node::{config_of, run_on};
 use super::{running, start};
 use crate::cluster::{self, Node, TIMEOUT, wait_until};
-use crate::samples::{key, partials};
 
 /// Only operator 0 has an open port. Operator 1 is gone, and the newcomer takes its index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

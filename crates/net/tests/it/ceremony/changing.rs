@@ -2,12 +2,12 @@
 
 use ::cluster::{Enr, Lock, NewCluster, NodeKey};
 use dkg::{CeremonyResult, Change, Compatibility, Plan, RunningCluster};
+use fixtures::samples::key;
 use qbft::PeerIndex;
 use wire::ceremony::CharonVersion;
 
 use super::node::run;
 use super::running;
-use crate::samples::key;
 
 /// The plans of all operators that take part.
 pub(super) fn plans(

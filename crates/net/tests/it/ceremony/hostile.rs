@@ -1,6 +1,7 @@
 //! Hostile operators: a ceremony's host reports them and keeps working.
 
 use dkg::Output;
+use fixtures::samples::key;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use net::ceremony::Event;
 use qbft::PeerIndex;
@@ -8,7 +9,6 @@ use wire::ceremony::Channel;
 
 use super::{Operator, config, start};
 use crate::raw_peer::{RawPeer, frame, key_pair};
-use crate::samples::key;
 
 const SYNC: &str = "/charon/dkg/sync/1.0.0/";
 const SHARES: &str = "/charon/dkg/frost/2.0.0/round1/p2p";

@@ -2,11 +2,11 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use fixtures::samples::key;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use net::peer_id;
 
 use crate::raw_peer::{RawListener, RawPeer, frame};
-use crate::samples::key;
 
 const HOP: &str = "/libp2p/circuit/relay/0.2.0/hop";
 

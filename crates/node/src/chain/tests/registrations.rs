@@ -17,7 +17,7 @@ async fn only_pending_and_active_validators_are_registered() {
             tell.send_modify(|told| *told |= path.ends_with("/register_validator"));
             (200, json!({ "data": Vec::from_iter(status.map(record)) }))
         });
-        let mut registration = crate::fixtures::registration(0, 1, 0, genesis().genesis_fork_version);
+        let mut registration = fixtures::registration(0, 1, 0, genesis().genesis_fork_version);
         registration.message.pubkey = KEYS[0].0;
         let chain =
             changed(chain.await, |config| config.registrations = Registrations::trusted(vec![registration]));

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use cluster::NewCluster;
 use duty::{Combine, Signed, Verify};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
+use fixtures::cluster;
 
 use super::*;
-use crate::fixtures::cluster;
 
 fn spec() -> Spec {
     let genesis = Genesis {

@@ -4,10 +4,10 @@ mod recurring;
 
 use beacon::client::Client;
 use eth::{Fork, Genesis, Preset, Root, Spec};
+use fixtures::cluster;
 use store::cluster_files::Membership;
 
 use super::*;
-use crate::fixtures::cluster;
 use crate::keeper::startup_checks::StartupChecks;
 use crate::testing::config;
 

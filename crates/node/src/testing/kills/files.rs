@@ -14,6 +14,7 @@ use duty::{Duty, DutyKind, Partial, PartialSet, PeerMemory, Signed, Time};
 use eth::{
     Epoch, Fork, KnownChain, Root, SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex, VoluntaryExit,
 };
+use fixtures::{cluster, registration, signed, spec};
 use qbft::PeerIndex;
 use signer::KeyTable;
 use slashing::Ledger;
@@ -35,7 +36,6 @@ use wire::charon::Codec;
 
 use crate::chain::tests::{chain_of, changed};
 use crate::fees::FeeState;
-use crate::fixtures::{cluster, registration, signed, spec};
 use crate::{Config, testing};
 
 /// Makes the change with this number.

@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 
 use crate::arguments::values::Operator;
 use crate::arguments::{Chosen, NodeFiles, RunningNode, SuggestFlags};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// How long a command waits for a suggestion that may be on its way to the node.

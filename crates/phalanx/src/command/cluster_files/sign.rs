@@ -16,7 +16,7 @@ use crate::terminal;
 /// Adds a wallet's signatures to a definition.
 pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     let mut definition = read(&arguments.file)?;
-    let runtime = super::runtime()?;
+    let runtime = crate::environment::runtime()?;
     let verifier = runtime.block_on(WalletVerifier::new(&definition, &arguments.wallets))?;
     eprintln!("{}", summary::of_definition(&definition));
     terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);

@@ -18,7 +18,7 @@ type Finding = (String, Result<(), String>);
 
 /// Runs all checks and prints their results.
 pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
-    let runtime = super::runtime()?;
+    let runtime = crate::environment::runtime()?;
     let file = match runtime.block_on(cluster_files::load_cluster_file(&super::source(
         arguments.source.as_ref(),
         &arguments.node,

@@ -9,7 +9,7 @@ use store::lock_rotation::LockRotation;
 
 use super::advice::{self, Reader};
 use crate::arguments::DepositCheck;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Says what has to be paid. Fails if nobody should pay now.

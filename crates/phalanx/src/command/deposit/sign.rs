@@ -12,8 +12,9 @@ use staking::burn::{self, Money};
 use super::PartialDeposits;
 use crate::arguments::DepositSign;
 use crate::arguments::values::PathToWrite;
-use crate::command::cluster_files::{runtime, stakes};
+use crate::command::cluster_files::stakes;
 use crate::command::partials;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Signs deposits with this node's shares and writes the file for the other operators.

@@ -17,8 +17,8 @@ use store::exits::ExitStore;
 
 use super::file::{self, Exits, PartialExit};
 use crate::arguments::ExitBroadcast;
-use crate::command::cluster_files::runtime;
 use crate::command::partials::missing;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// The partial exits of one validator.

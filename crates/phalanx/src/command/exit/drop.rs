@@ -17,7 +17,7 @@ use store::lock_rotation::LockRotation;
 use store::{cluster_files, names};
 
 use crate::arguments::{ExitDrop, NodeFiles};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Deletes the validators' exits from this node, and keeps it from publishing any other. It needs no key shares, and a beacon node only

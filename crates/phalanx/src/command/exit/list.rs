@@ -15,7 +15,7 @@ use staking::validator_status::summaries;
 
 use super::file;
 use crate::arguments::ExitList;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 #[derive(Serialize)]

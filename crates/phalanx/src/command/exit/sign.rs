@@ -18,8 +18,8 @@ use url::Url;
 use super::file::PartialExit;
 use super::review::{able, consequences, require_begun};
 use crate::arguments::ExitSign;
-use crate::command::cluster_files::runtime;
 use crate::command::partials;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Signs voluntary exits, and submits them to this operator's node or writes them to files.

@@ -13,8 +13,8 @@ use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};
 use crate::arguments::FeeRecipientSign;
 use crate::arguments::values::PathToWrite;
-use crate::command::cluster_files::runtime;
 use crate::command::partials;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Signs registrations with this node's shares and writes the file for the other operators.

@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use store::ledger_control::LedgerControl;
 use store::{DataDirectory, cluster_files, names};
 
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::fleet::{Fleet, Member, Ports};
 use crate::settings::fleet::monitoring_address;
 use crate::terminal;

@@ -12,7 +12,7 @@ use super::fronts;
 use super::rows::{self, Level, Row};
 use super::status::Node;
 use crate::arguments::FleetFlags;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::fleet::Member;
 use crate::terminal;
 

@@ -14,7 +14,7 @@ use store::{DataDirectory, cluster_files, names};
 use super::rows::{self, Cause, Level, Row};
 use crate::arguments::{FleetChoice, FleetFlags};
 use crate::command::changes::nicknames::Nicknames;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::monitoring_address;
 use crate::terminal;

@@ -11,7 +11,7 @@ use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, cluster_files, names};
 
 use crate::arguments::{KeysDropFormer, NodeFiles};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// The directories of the node's former keystores. They must not keep a passphrase that the

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::machine::{self, Machine};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 
 /// The operators at the beginning.
 pub(super) const OPERATORS: usize = 4;

@@ -12,8 +12,8 @@ use store::{cluster_files, names};
 
 use super::place::Place;
 use crate::arguments::Run;
-use crate::command::cluster_files::runtime;
 use crate::command::deposit::advice::{self, Reader};
+use crate::environment::runtime;
 use crate::terminal;
 
 /// The pause between two looks at the node.

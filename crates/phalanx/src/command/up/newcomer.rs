@@ -21,7 +21,8 @@ use super::{configuration, person, text, until};
 use crate::arguments::Up;
 use crate::command::ceremony::ProgressDisplay;
 use crate::command::changes::{comparison, operators, whole_keys};
-use crate::command::cluster_files::{runtime, withdrawal_addresses};
+use crate::command::cluster_files::withdrawal_addresses;
+use crate::environment::runtime;
 use crate::signals::StopSignals;
 use crate::terminal;
 

@@ -22,8 +22,8 @@ use super::role::{Part, Role};
 use super::{configuration, text};
 use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Run, Secret, Up};
 use crate::command::ceremony::{options, take_part_until};
-use crate::command::cluster_files::runtime;
 use crate::command::run::external_addresses;
+use crate::environment::runtime;
 use crate::signals::StopSignals;
 use crate::{passphrase, terminal};
 

@@ -12,7 +12,7 @@ use staking::validator_status::{Facts, summaries, sync_committee_warning};
 use store::{cluster_files, fees};
 
 use crate::arguments::ValidatorsList;
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {

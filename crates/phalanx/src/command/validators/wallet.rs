@@ -10,7 +10,7 @@ use staking::execution::ExecutionNode;
 use staking::validator_status::{Action, Checked, Request, fee_to_offer};
 
 use crate::arguments::{ForWallet, Secret};
-use crate::command::cluster_files::runtime;
+use crate::environment::runtime;
 use crate::terminal;
 
 /// The most transactions of one command. So many validators of 32 ETH fill a compounding one.

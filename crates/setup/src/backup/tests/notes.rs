@@ -91,7 +91,7 @@ impl Node {
 }
 
 fn with_a_fourth_validator() -> NewCluster {
-    let (mut more, mut other) = (crate::fixtures::cluster(), next_cluster());
+    let (mut more, mut other) = (fixtures::cluster(), next_cluster());
     let mut added = other.lock.validators.remove(2);
     added.group_key.0 = added.shares[2].0;
     let group = NewValidators { count: 1, fee_recipient: Address([1; 20]), withdrawal: Address([2; 20]) };

@@ -2,17 +2,15 @@
 //!
 //! One node runs on short slots against mocks, which end the attempts of each action as `attempts::OUTCOMES` says.
 
-#[path = "../../../../../net/tests/it/attempts.rs"]
-mod attempts;
 mod beacon_node;
 mod brake;
 mod peer;
 
 use eth::{Epoch, SignatureBytes, SignedVoluntaryExit, ValidatorIndex, VoluntaryExit};
+use fixtures::attempts::Attempts;
 use futures::FutureExt;
 use futures::future::join_all;
 
-use self::attempts::Attempts;
 use self::beacon_node::BeaconNode;
 use self::peer::{Peer, Subprotocol};
 use super::*;

@@ -6,10 +6,9 @@ use axum::http::{StatusCode, Uri};
 use axum::{Json, Router};
 use cluster::{GroupKey, NewCluster};
 use eth::{AttesterDuty, Root, Slot, Spec, SyncCommitteePosition, SyncDuty};
+use fixtures::attempts::{Attempts, Outcome};
 use serde_json::{Value, json};
 use store::clock::Clock;
-
-use super::attempts::{Attempts, Outcome};
 
 pub(super) struct BeaconNode {
     spec: Spec,

@@ -5,12 +5,11 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use eth::ValidatorIndex;
+use fixtures::attempts::{OUTCOMES, Outcome, assert_comes, until};
 use store::{DataDirectory, names};
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
-
-use super::attempts::{OUTCOMES, Outcome, assert_comes, until};
 
 /// Whether the log has told of a failure of the job. Nothing else shows that failure.
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);

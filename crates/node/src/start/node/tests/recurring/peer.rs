@@ -5,13 +5,13 @@ use std::sync::Arc;
 use change::{Body, Content, Statement, Suggestion};
 use cluster::{NewCluster, NodeKey};
 use eth::{Root, Spec};
+use fixtures::attempts::{Attempts, Outcome};
 use net::joining::{self, QuestionLimits};
 use net::peers::PeerAddress;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use store::cluster_files::Membership;
 
-use super::attempts::{Attempts, Outcome};
 use crate::Config;
 use crate::start::settings;
 
