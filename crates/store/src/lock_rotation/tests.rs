@@ -380,3 +380,18 @@ fn a_switch_leaves_alone_what_the_table_says_that_it_does() {
         );
     }
 }
+
+#[test]
+fn the_key_cache_ends_with_its_key_shares() {
+    for leaves in [false, true] {
+        let changing = Changing::new();
+        fs::write(changing.file(names::KEY_CACHE), "of the former key shares").expect("written");
+        if leaves {
+            let node = changing.cluster.nodes[1].key.public_key();
+            leave(&changing.paths(), &changing.cluster.lock, &node).expect("it leaves");
+        } else {
+            changing.switch().expect("it switches");
+        }
+        assert!(!changing.file(names::KEY_CACHE).exists());
+    }
+}

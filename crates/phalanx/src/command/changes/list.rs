@@ -1,10 +1,10 @@
 //! `phalanx changes`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use change::{Entry, Kind, State};
-use cluster::utc_time;
+use change::{Entry, Id, Kind, State};
+use cluster::{Lock, utc_time};
 use qbft::PeerIndex;
 use serde_json::{Value, json};
 use setup::joining::PendingInvitation;
@@ -20,7 +20,9 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     let pending_changes = PendingChanges::open(&arguments.node)?;
     let entries = pending_changes.board().entries();
     if arguments.json {
-        let all: Vec<Value> = entries.iter().map(|entry| in_json(&pending_changes, entry)).collect();
+        let numbers = numbers(&pending_changes.lock, &entries);
+        let all: Vec<Value> =
+            entries.iter().map(|entry| in_json(&pending_changes, entry, numbers.get(&entry.id))).collect();
         terminal::say(&serde_json::to_string_pretty(&all)?)?;
     } else {
         let none = "There is no suggestion for this cluster lock. `phalanx suggest` makes one.";
@@ -43,7 +45,21 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry) -> Value {
+/// The verification numbers of the open suggestions with a newcomer. `entries` begin with the oldest.
+///
+/// Each number takes a third of a second. `phalanx suggest` invites one newcomer at a time, so only an author's newest such suggestion
+/// gets its number. Otherwise one peer could slow this command down with dozens.
+fn numbers(lock: &Lock, entries: &[&Entry]) -> BTreeMap<Id, String> {
+    let mut newest = BTreeMap::new();
+    for entry in entries {
+        if screen::is_open(entry) && !entry.content().newcomers(lock).is_empty() {
+            newest.insert(entry.author, entry);
+        }
+    }
+    newest.values().filter_map(|entry| Some((entry.id, screen::number(lock, entry)?))).collect()
+}
+
+fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry, number: Option<&String>) -> Value {
     let now = unix_now();
     let positions = |operators: BTreeSet<PeerIndex>| operators.iter().map(|one| one.0).collect::<Vec<_>>();
     let state = match entry.state(now) {
@@ -68,7 +84,7 @@ fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry) -> Value {
         "declined": positions(entry.said(Kind::Decline)),
         "failed": positions(entry.said(Kind::Failure)),
         "missing": positions(entry.missing()),
-        "number": screen::is_open(entry).then(|| screen::number(&pending_changes.lock, entry)),
+        "number": number,
         "content": entry.content(),
     })
 }

@@ -2,6 +2,10 @@
 
 use std::process::Command;
 
+use change::{Content, Newcomer};
+use cluster::{Enr, NodeKey};
+use store::clock::unix_now;
+
 use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
@@ -104,4 +108,17 @@ fn a_node_that_nobody_can_reach_invites_nobody() {
     let scene = Scene::new();
     let _node = inviter(&scene, false);
     scene.at(0, "suggest add-operator").refused(&["listens on no port", "another operator"]);
+}
+
+#[test]
+fn a_peer_with_many_newcomers_costs_the_list_only_one_number() {
+    let scene = Scene::new();
+    let mut stored = scene.board(0);
+    for number in 1..=32 {
+        let record = Enr::new(&NodeKey::from_bytes(&[number; 32]).expect("a key"), None, None).to_string();
+        let content = Content::AddOperators(vec![Newcomer { record, addresses: Vec::new() }]);
+        stored.store(&scene.made_up(unix_now() - 100 + u64::from(number), content)).expect("it is stored");
+    }
+    let has_number: Vec<bool> = scene.listed(0).iter().map(|entry| entry["number"].is_string()).collect();
+    assert_eq!(has_number, [vec![false; 31], vec![true]].concat());
 }
