@@ -66,7 +66,8 @@ fn indirect((position, way): (usize, Way)) -> Option<(usize, diagnosis::facts::W
 impl AddressDiscovery {
     /// Runs until the task is aborted.
     pub(crate) async fn keep(self) {
-        let (carrier, data) = (self.host.carrier(), &self.config.data);
+        let carrier = self.host.carrier();
+        let data = &self.config.data;
         let mut stored = tokio::task::block_in_place(|| LearnedAddresses::read(data));
         for peer in &self.peers {
             let Some(known) = stored.peers.get(&peer.public_key.to_string()) else { continue };
@@ -74,8 +75,10 @@ impl AddressDiscovery {
                 .recall(peer.index, known.iter().filter_map(|address| address.parse().ok()).collect())
                 .await;
         }
-        let (mut learned, mut next_write) = (stored.clone(), Instant::now());
-        let (mut sole_ways, mut last_word) = (SoleWays::default(), Instant::now());
+        let mut learned = stored.clone();
+        let mut next_write = Instant::now();
+        let mut sole_ways = SoleWays::default();
+        let mut last_word = Instant::now();
         loop {
             tokio::time::sleep(BETWEEN_LOOKS).await;
             let Some(survey) = carrier.survey().await else { continue };
@@ -104,7 +107,8 @@ impl AddressDiscovery {
 
     /// Whether the router or the beacon node names another public address than the one at which peers last saw this node.
     async fn moved(&self, seen_at: Option<Ipv4Addr>, survey: &Survey) -> Option<Move> {
-        let (from, port) = (seen_at?, self.config.p2p_tcp_addresses.first()?.port());
+        let from = seen_at?;
+        let port = self.config.p2p_tcp_addresses.first()?.port();
         let to = match survey.mapping {
             Mapping::Open { ip, tcp, .. } => SocketAddrV4::new(ip, tcp),
             _ => SocketAddrV4::new(
@@ -112,12 +116,14 @@ impl AddressDiscovery {
                 port,
             ),
         };
-        (from != *to.ip()).then_some(Move { from, to })
+        if from == *to.ip() { None } else { Some(Move { from, to }) }
     }
 
     fn show(&self, moved: Option<Move>) {
         let before = self.status.update(|state| std::mem::replace(&mut state.ways.moved, moved));
-        if let Some(moved) = moved.filter(|_| moved != before) {
+        if moved != before
+            && let Some(moved) = moved
+        {
             tracing::warn!(topic = "p2p", "no peer answers. {}", moved.remedy(self.me.0.into()));
         }
     }
@@ -128,7 +134,7 @@ impl AddressDiscovery {
                 survey.peers.get(&peer.index)?.learned.iter().map(ToString::to_string).collect();
             // Peers announce them in any order.
             addresses.sort();
-            (!addresses.is_empty()).then(|| (peer.public_key.to_string(), addresses))
+            if addresses.is_empty() { None } else { Some((peer.public_key.to_string(), addresses)) }
         };
         // A removed operator may still have to be told of its end.
         let is_removed = |node: &&NodePublicKey| self.peers.iter().all(|peer| peer.public_key != **node);

@@ -44,7 +44,7 @@ impl EngineRequest {
 /// The engine as the validator API sees it.
 #[derive(Clone)]
 pub(crate) struct EngineBackend {
-    asks: mpsc::Sender<EngineRequest>,
+    requests: mpsc::Sender<EngineRequest>,
     client: Client,
     progress: Arc<Progress>,
     /// The node's own signers. A validator client's submissions for their validators are refused.
@@ -55,11 +55,11 @@ pub(crate) struct EngineBackend {
 
 impl EngineBackend {
     pub(crate) fn new(
-        asks: mpsc::Sender<EngineRequest>,
+        requests: mpsc::Sender<EngineRequest>,
         client: Client,
         progress: Arc<Progress>,
     ) -> EngineBackend {
-        EngineBackend { asks, client, progress, signers: None, chain: None }
+        EngineBackend { requests, client, progress, signers: None, chain: None }
     }
 
     /// The backend for validator clients. They must not sign for validators for which these signers do.
@@ -79,28 +79,28 @@ impl EngineBackend {
     ) -> Result<Answer, ApiError> {
         let (answer, answered) = oneshot::channel();
         let stopping = || ApiError::new(503, "stopping", "the node is stopping");
-        self.asks.send(ask(answer)).await.map_err(|_| stopping())?;
+        self.requests.send(ask(answer)).await.map_err(|_| stopping())?;
         answered.await.map_err(|_| stopping())
     }
 
     /// Asks the engine. `wanted` extracts the expected kind of answer.
-    async fn question<T>(
+    async fn ask_question<T>(
         &self,
         question: Question,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, ApiError> {
-        self.ask_for(question, wanted).await?.map_err(refusal)
+        self.ask_keeping_reason(question, wanted).await?.map_err(refusal)
     }
 
-    /// Like `question`, but a refusal is returned as the engine's reason.
-    async fn ask_for<T>(
+    /// Like `ask_question`, but a refusal is returned as the engine's reason.
+    async fn ask_keeping_reason<T>(
         &self,
         question: Question,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<Result<T, Reason>, ApiError> {
         match self.ask(|answer| EngineRequest::Question(question, answer)).await? {
             Answer::Refused(reason) => Ok(Err(reason)),
-            answer => wanted(answer).map(Ok).ok_or_else(unexpected),
+            answer => wanted(answer).map(Ok).ok_or_else(wrong_answer_error),
         }
     }
 
@@ -108,7 +108,7 @@ impl EngineBackend {
     async fn submit(&self, count: usize, submission: Submission) -> Vec<Result<(), ApiError>> {
         match self.ask(|answer| EngineRequest::Submission(submission, answer)).await {
             Ok(Answer::Received(items)) => items.into_iter().map(|item| item.map_err(refusal)).collect(),
-            Ok(_) => vec![Err(unexpected()); count],
+            Ok(_) => vec![Err(wrong_answer_error()); count],
             Err(error) => vec![Err(error); count],
         }
     }
@@ -120,7 +120,7 @@ impl EngineBackend {
         validator_of: impl Fn(&T) -> ValidatorIndex,
         submission: impl FnOnce(Vec<T>) -> Submission,
     ) -> Vec<Result<(), ApiError>> {
-        self.submit_checked(items, |item| self.allow(validator_of(item)), submission).await
+        self.submit_checked(items, |item| self.check_validator(validator_of(item)), submission).await
     }
 
     /// Submits the items that pass the check.
@@ -131,38 +131,39 @@ impl EngineBackend {
         submission: impl FnOnce(Vec<T>) -> Submission,
     ) -> Vec<Result<(), ApiError>> {
         let verdicts: Vec<_> = items.iter().map(check).collect();
-        let allowed: Vec<T> = items
-            .into_iter()
-            .zip(&verdicts)
-            .filter_map(|(item, verdict)| verdict.is_ok().then_some(item))
-            .collect();
-        let mut submitted = match allowed.len() {
+        let mut allowed = Vec::new();
+        for (item, verdict) in items.into_iter().zip(&verdicts) {
+            if verdict.is_ok() {
+                allowed.push(item);
+            }
+        }
+        let results = match allowed.len() {
             0 => Vec::new(),
             count => self.submit(count, submission(allowed)).await,
-        }
-        .into_iter();
+        };
+        let mut submitted = results.into_iter();
         let answer =
             |verdict: Result<(), ApiError>| verdict.and_then(|()| submitted.next().unwrap_or(Ok(())));
         verdicts.into_iter().map(answer).collect()
     }
 
     /// Refuses a slashed validator, and one for which the node signs itself.
-    fn allow(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
+    fn check_validator(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
         if self.progress.is_slashed(validator) {
             let refusal = Refusal::ValidatorSlashed;
             return Err(ApiError::new(400, refusal.code(), refusal.to_string()));
         }
-        match self.signers.as_ref().is_some_and(|signers| signers.sign_for(validator)) {
-            false => Ok(()),
-            true => Err(ApiError::new(
+        if self.signers.as_ref().is_some_and(|signers| signers.sign_for(validator)) {
+            return Err(ApiError::new(
                 400,
                 "signed_by_node",
                 format!(
                     "this node signs for validator {validator} itself: remove its key share from the validator client, or \
                      start the node without it"
                 ),
-            )),
+            ));
         }
+        Ok(())
     }
 
     async fn submit_one(&self, submission: Submission) -> Result<(), ApiError> {
@@ -181,7 +182,7 @@ impl Backend for EngineBackend {
             Answer::AttestationData(data) => Some(data),
             _ => None,
         };
-        let answer = self.question(question, wanted).await;
+        let answer = self.ask_question(question, wanted).await;
         // Vero asks in slots without a duty too, and repeats at once until the slot is over. The pause keeps it from
         // flooding the engine.
         if answer.as_ref().is_err_and(|error| error.reason == Reason::NotOurDuty.code()) {
@@ -200,11 +201,11 @@ impl Backend for EngineBackend {
             Answer::Block(proposal) => Some(Proposal::clone(&proposal)),
             _ => None,
         };
-        self.question(question, wanted).await
+        self.ask_question(question, wanted).await
     }
 
     async fn submit_block(&self, block: SignedProposal) -> Result<(), ApiError> {
-        self.allow(block.proposal().proposer_index())?;
+        self.check_validator(block.proposal().proposer_index())?;
         self.submit_one(Submission::Block(Box::new(block))).await
     }
 
@@ -216,7 +217,7 @@ impl Backend for EngineBackend {
             Answer::CommitteeSelections(complete) => Some(complete),
             _ => None,
         };
-        self.question(Question::CommitteeSelections(items), wanted).await
+        self.ask_question(Question::CommitteeSelections(items), wanted).await
     }
 
     async fn sync_selections(
@@ -227,7 +228,7 @@ impl Backend for EngineBackend {
             Answer::SyncSelections(complete) => Some(complete),
             _ => None,
         };
-        self.question(Question::SyncSelections(items), wanted).await
+        self.ask_question(Question::SyncSelections(items), wanted).await
     }
 
     async fn are_aggregators(&self, items: Vec<AggregatorQuery>) -> Result<Vec<bool>, ApiError> {
@@ -235,7 +236,7 @@ impl Backend for EngineBackend {
             Answer::Aggregators(verdicts) => Some(verdicts),
             _ => None,
         };
-        self.question(Question::Aggregators(items), wanted).await
+        self.ask_question(Question::Aggregators(items), wanted).await
     }
 
     async fn aggregate(
@@ -248,9 +249,10 @@ impl Backend for EngineBackend {
             Answer::Aggregate(aggregate) => Some(*aggregate),
             _ => None,
         };
-        let answer = self.ask_for(Question::Aggregate { slot, data_root, committee }, wanted).await?;
+        let answer =
+            self.ask_keeping_reason(Question::Aggregate { slot, data_root, committee }, wanted).await?;
         answer.map_err(|reason| {
-            absent("attestation is available for the requested attestation_data_root", reason)
+            not_found_error("attestation is available for the requested attestation_data_root", reason)
         })
     }
 
@@ -296,9 +298,13 @@ impl Backend for EngineBackend {
             Answer::Contribution(contribution) => Some(*contribution),
             _ => None,
         };
-        let answer = self.ask_for(Question::Contribution { slot, subcommittee, block }, wanted).await?;
+        let answer =
+            self.ask_keeping_reason(Question::Contribution { slot, subcommittee, block }, wanted).await?;
         answer.map_err(|reason| {
-            absent("sync committee contribution is available for the requested beacon_block_root", reason)
+            not_found_error(
+                "sync committee contribution is available for the requested beacon_block_root",
+                reason,
+            )
         })
     }
 
@@ -319,8 +325,10 @@ impl Backend for EngineBackend {
             Answer::Payload(payload) => Some(payload),
             _ => None,
         };
-        let answer = self.ask_for(Question::Payload { slot, block }, wanted).await?;
-        answer.map_err(|reason| absent("payload is available for the requested beacon_block_root", reason))
+        let answer = self.ask_keeping_reason(Question::Payload { slot, block }, wanted).await?;
+        answer.map_err(|reason| {
+            not_found_error("payload is available for the requested beacon_block_root", reason)
+        })
     }
 
     async fn submit_payload(&self, payload: PayloadSignature) -> Result<(), ApiError> {
@@ -332,7 +340,7 @@ impl Backend for EngineBackend {
             Answer::PayloadAttestationData(data) => Some(data),
             _ => None,
         };
-        match self.ask_for(Question::PayloadAttestationData { slot }, wanted).await? {
+        match self.ask_keeping_reason(Question::PayloadAttestationData { slot }, wanted).await? {
             Err(Reason::NoBlock) => Ok(None),
             answer => answer.map(Some).map_err(refusal),
         }
@@ -347,7 +355,7 @@ impl Backend for EngineBackend {
 
     async fn submit_preferences(&self, items: Vec<SignedProposerPreferences>) -> Vec<Result<(), ApiError>> {
         let check = |item: &SignedProposerPreferences| {
-            self.allow(item.message.validator_index)?;
+            self.check_validator(item.message.validator_index)?;
             self.chain.as_ref().map_or(Ok(()), |chain| chain.check_client_preferences(&item.message))
         };
         let results = self.submit_checked(items.clone(), check, Submission::ProposerPreferences).await;
@@ -403,7 +411,7 @@ impl validator::Node for EngineBackend {
             Answer::SyncHead(head) => Some(head),
             _ => None,
         };
-        self.question(Question::SyncHead { slot, local }, wanted).await.unwrap_or(local)
+        self.ask_question(Question::SyncHead { slot, local }, wanted).await.unwrap_or(local)
     }
 
     async fn attestations_published(&self, slot: Slot) {
@@ -431,14 +439,14 @@ fn refusal(reason: Reason) -> ApiError {
 }
 
 /// A missing aggregate is 404, whatever the reason. Clients accept that, but take any 5xx for a failing server.
-fn absent(what: &str, reason: Reason) -> ApiError {
+fn not_found_error(what: &str, reason: Reason) -> ApiError {
     match reason {
         Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => refusal(reason),
         _ => ApiError::new(404, reason.code(), format!("no {what}: {}", reason.text())),
     }
 }
 
-fn unexpected() -> ApiError {
+fn wrong_answer_error() -> ApiError {
     tracing::error!(
         topic = "vapi",
         "the engine gave an answer of the wrong kind. This is a bug: please report it"
@@ -457,11 +465,11 @@ mod tests {
 
     use super::*;
 
-    fn backend(asks: mpsc::Sender<EngineRequest>) -> EngineBackend {
+    fn backend(requests: mpsc::Sender<EngineRequest>) -> EngineBackend {
         let endpoints = vec!["http://127.0.0.1:1".parse().expect("a URL")];
         let config = ClientConfig { endpoints, ..ClientConfig::default() };
         let client = Client::new(config, &mut Registry::default()).expect("nothing is asked of it");
-        EngineBackend::new(asks, client, Arc::default())
+        EngineBackend::new(requests, client, Arc::default())
     }
 
     #[tokio::test]

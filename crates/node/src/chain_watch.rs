@@ -55,7 +55,8 @@ impl BeaconNodes {
         let names = self.main_names();
         let is_enough = |told: &[Option<&Spec>]| match known {
             Some(known) => {
-                let (mut known, main) = (known.clone(), &told[..self.main]);
+                let mut known = known.clone();
+                let main = &told[..self.main];
                 known.hear(&names, main);
                 let chosen = known.choose(&names, main, present(&known.spec));
                 chosen.is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok())
@@ -82,9 +83,8 @@ impl BeaconNodes {
     /// What `chain.json` calls the main beacon nodes. Two of them may differ only in a secret path.
     fn main_names(&self) -> Vec<String> {
         let names = &self.client.endpoints()[..self.main];
-        let distinct = |(position, name): (usize, &String)| match names[..position].contains(name) {
-            true => format!("{name} {position}"),
-            false => name.clone(),
+        let distinct = |(position, name): (usize, &String)| {
+            if names[..position].contains(name) { format!("{name} {position}") } else { name.clone() }
         };
         names.iter().enumerate().map(distinct).collect()
     }
@@ -105,15 +105,15 @@ impl BeaconNodes {
         let failures = told.into_iter().zip(self.client.endpoints()).filter_map(failure).collect();
         let cause = beacon::Error::Failed { request: "spec", failures };
         if cause.is_wrong_network() {
-            let stored = self.file.path().exists().then(|| self.file.path().to_owned());
-            return NoChain::Refused(Box::new(match stored {
-                Some(path) => Error::OtherChain { cause, path },
-                None => cause.into(),
-            }));
+            let path = self.file.path();
+            let error =
+                if path.exists() { Error::OtherChain { cause, path: path.to_owned() } } else { cause.into() };
+            return NoChain::Refused(Box::new(error));
         }
-        NoChain::NotYet(match known.is_none() && has_fallbacks {
-            true => format!("{cause}. A fallback cannot stand in before the chain's constants are stored"),
-            false => cause.to_string(),
+        NoChain::NotYet(if known.is_none() && has_fallbacks {
+            format!("{cause}. A fallback cannot stand in before the chain's constants are stored")
+        } else {
+            cause.to_string()
         })
     }
 
@@ -139,8 +139,11 @@ impl BeaconNodes {
     pub(crate) async fn watch(self, mut chain: KnownChain, restart: RestartRequest, status: Arc<Status>) {
         let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut changed, mut dissent, mut settled_in) = (0, BTreeMap::new(), present(&chain.spec));
-        let (mut reported, names) = (chain.spec.clone(), self.main_names());
+        let mut changed = 0;
+        let mut dissent = BTreeMap::new();
+        let mut settled_in = present(&chain.spec);
+        let mut reported = chain.spec.clone();
+        let names = self.main_names();
         loop {
             ticks.tick().await;
             let told = self.client.specs().await;
@@ -203,7 +206,8 @@ impl BeaconNodes {
         told: &[ReportedSpec],
         dissent: &mut BTreeMap<usize, Difference>,
     ) -> Option<ForkDissent> {
-        let (endpoints, before) = (self.client.endpoints(), dissent.clone());
+        let endpoints = self.client.endpoints();
+        let before = dissent.clone();
         let mut agreeing = Vec::new();
         for (position, told) in told.iter().enumerate() {
             let Ok(spec) = told else { continue };
@@ -248,7 +252,7 @@ fn choose(known: Option<&KnownChain>, names: &[String], told: &[Option<&Spec>]) 
     }
     // A fallback or an outdated beacon node that agrees with what is known lets the node start with that.
     let agrees = |told: &Spec| known.admit(told).is_ok() && known.spec.require_same(told, epoch).is_ok();
-    told.iter().copied().flatten().any(agrees).then_some(known)
+    if told.iter().copied().flatten().any(agrees) { Some(known) } else { None }
 }
 
 fn answers(told: &[ReportedSpec]) -> Vec<Option<&Spec>> {

@@ -88,7 +88,8 @@ impl Collector {
         threshold: usize,
         names: impl Fn() -> Vec<String> + Send + Sync + 'static,
     ) -> Collector {
-        let (pace, names) = (Pace::new(chain.clone()), Arc::new(names));
+        let pace = Pace::new(chain.clone());
+        let names = Arc::new(names);
         let (progress, unfinished) = Default::default();
         Collector {
             chain,
@@ -106,7 +107,9 @@ impl Collector {
 
     /// The check of the fees of the same validators, which uses the same file.
     pub(crate) fn fee_check(&self, execution_node: Option<url::Url>) -> FeeCheck {
-        let (chain, file, names) = (self.chain.clone(), self.file.clone(), Arc::clone(&self.names));
+        let chain = self.chain.clone();
+        let file = self.file.clone();
+        let names = Arc::clone(&self.names);
         FeeCheck { chain, file, names, execution_node: execution_node.map(https::execution::Rpc) }
     }
 
@@ -116,7 +119,8 @@ impl Collector {
 
     /// Never returns.
     pub(crate) async fn run(mut self) {
-        let (mut logged, mut has_begun_anew) = (None, false);
+        let mut logged = None;
+        let mut has_begun_anew = false;
         loop {
             let Err(error) = self.collect().await;
             self.unfinished.clear();
@@ -159,7 +163,8 @@ impl Collector {
         let mut tended = None;
         loop {
             let slot = self.pace.next_slot().await;
-            let (epoch, validators) = (self.chain.config.spec.epoch_of(slot), self.validators());
+            let epoch = self.chain.config.spec.epoch_of(slot);
+            let validators = self.validators();
             if self.progress.first.is_none() && !attesters(&validators, Epoch(epoch.0 + 1)).is_empty() {
                 self.on_disk(move |file| file.begin(epoch)).await?;
                 self.show().await?;
@@ -219,7 +224,8 @@ impl Collector {
     /// Asks for what is missing of an epoch, and stores what is known then. Returns whether there is something new to show.
     async fn try_epoch(&mut self, epoch: Epoch, validators: &Validators) -> Result<bool, FileError> {
         let config = Arc::clone(&self.chain.config);
-        let (spec, journal) = (&config.spec, &config.status.journal);
+        let spec = &config.spec;
+        let journal = &config.status.journal;
         let tries = self.unfinished.get(&epoch).map_or(0, |unfinished| unfinished.tries);
         // It is no try while the beacon node is away or has no later block.
         let Some((source, head)) = self.source(tries).await else {
@@ -231,7 +237,8 @@ impl Collector {
         let seen = journal.seen(epoch, spec);
         let Unfinished { mut payments, is_inherited, .. } =
             self.unfinished.remove(&epoch).unwrap_or_default();
-        (payments.epoch, payments.proposers) = (epoch, payments.proposers.take().or(seen.proposers(epoch)));
+        payments.epoch = epoch;
+        payments.proposers = payments.proposers.take().or(seen.proposers(epoch));
         let mut inquiry = Inquiry { source: &source, pace: &mut self.pace, spec, head };
         let (is_complete, untold) =
             match inquiry.complete(&mut payments, validators, &mut self.committee).await {
@@ -252,7 +259,8 @@ impl Collector {
         self.chain.state.unchecked_blocks.lock().extend(own.map(|(slot, block)| (*slot, block.root)));
         let is_latest = self.proven.is_none_or(|(latest, _)| latest <= epoch);
         if is_complete && is_latest {
-            (self.proven, self.note) = (Some((epoch, source.position())), None);
+            self.proven = Some((epoch, source.position()));
+            self.note = None;
         } else if !is_complete {
             let not_before = Slot(self.chain.current_slot().0 + spec.slots_per_epoch / 4);
             self.unfinished
@@ -306,13 +314,15 @@ impl Collector {
     }
 
     async fn add_signatures(&self) -> Result<(), FileError> {
-        let (names, signatures) = ((self.names)(), self.chain.config.status.journal.take_signatures());
+        let names = (self.names)();
+        let signatures = self.chain.config.status.journal.take_signatures();
         self.on_disk(move |file| file.add_signatures(&names, &signatures)).await
     }
 
     /// Reads the file again, for the next steps and for the operator.
     async fn show(&mut self) -> Result<(), FileError> {
-        let (spec, slot) = (&self.chain.config.spec, self.chain.current_slot());
+        let spec = &self.chain.config.spec;
+        let slot = self.chain.current_slot();
         let oldest = Epoch(spec.epoch_of(slot).0.saturating_sub(2 * CATCH_UP_EPOCHS));
         let now =
             spec.genesis.genesis_time.saturating_add_signed(self.chain.config.clock.now().0 / 1_000_000_000);
@@ -322,8 +332,13 @@ impl Collector {
         let (progress, summary) = self.on_disk(read).await?;
         let withheld = self.pace.allows(spec.epoch_of(slot), spec.epoch_of(slot)).err();
         let withheld = withheld.map(|why| format!("Earnings are not collected now, because {why}."));
-        let waiting =
-            summary.since.is_none().then(|| if progress.first.is_none() { NO_VALIDATOR } else { TOO_EARLY });
+        let waiting = if summary.since.is_some() {
+            None
+        } else if progress.first.is_none() {
+            Some(NO_VALIDATOR)
+        } else {
+            Some(TOO_EARLY)
+        };
         self.chain.config.status.set_earnings(Summary {
             note: withheld.or(self.note.clone()).or(waiting.map(str::to_owned)),
             ..summary

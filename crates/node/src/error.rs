@@ -126,9 +126,10 @@ pub(crate) fn as_text(words: &str) -> String {
     };
     let mut text = String::with_capacity(words.len());
     for (at, character) in words.char_indices() {
-        match character.is_control() && !matches!(character, '\n' | '\t') && !is_colour(&words[at..]) {
-            true => text.extend(character.escape_default()),
-            false => text.push(character),
+        if character.is_control() && !matches!(character, '\n' | '\t') && !is_colour(&words[at..]) {
+            text.extend(character.escape_default())
+        } else {
+            text.push(character)
         }
     }
     text

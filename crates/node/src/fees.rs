@@ -98,14 +98,14 @@ impl FeeChanges {
             match news {
                 None => {
                     let changed;
-                    (state, changed) = blocking(state, move |state| state.take_from_file(now)).await;
-                    self.spread(&mut state, &changed, "the file").await;
+                    (state, changed) = run_blocking(state, move |state| state.take_from_file(now)).await;
+                    self.announce_changes(&mut state, &changed, "the file").await;
                 }
                 Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),
                 Some((peer, PeerNews::Sent(_))) if forged_in.get(&peer) == Some(&epoch) => {}
                 Some((peer, PeerNews::Sent(sent))) => {
                     let taken;
-                    (state, taken) = blocking(state, move |state| state.take_from_peer(sent, now)).await;
+                    (state, taken) = run_blocking(state, move |state| state.take_from_peer(sent, now)).await;
                     let name = self.host.operator(peer);
                     if let Some(problem) = taken.problems.first() {
                         forged_in.insert(peer, epoch);
@@ -116,14 +116,21 @@ impl FeeChanges {
                             "a peer's fee recipient does not count"
                         );
                     }
-                    self.spread(&mut state, &taken.changed.into_values().collect::<Vec<_>>(), &name).await;
+                    let changed: Vec<_> = taken.changed.into_values().collect();
+                    self.announce_changes(&mut state, &changed, &name).await;
                 }
             }
         }
     }
 
-    async fn spread(&self, state: &mut FeeState, changed: &[SignedValidatorRegistration], from: &str) {
-        if state.honour_published(&self.spec) || !changed.is_empty() {
+    async fn announce_changes(
+        &self,
+        state: &mut FeeState,
+        changed: &[SignedValidatorRegistration],
+        from: &str,
+    ) {
+        let has_honoured_changed = state.honour_published(&self.spec);
+        if has_honoured_changed || !changed.is_empty() {
             // Sending fails only when the node stops.
             let _ = self.engine.send(Input::FeeRecipients(state.validators())).await;
         }
@@ -141,7 +148,7 @@ impl FeeChanges {
 }
 
 /// Works with the state on a thread that may block.
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     mut state: FeeState,
     work: impl FnOnce(&mut FeeState) -> T + Send + 'static,
 ) -> (FeeState, T) {

@@ -16,7 +16,8 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     let keys = lock.validators.iter().map(|validator| validator.group_key);
     let default = format!("phalanx/{}", env!("CARGO_PKG_VERSION"));
     let text = text.unwrap_or(&default);
-    let (count, validators) = (parts(text).count(), lock.validators.len());
+    let count = parts(text).count();
+    let validators = lock.validators.len();
     // A cluster that has added validators has more of them than the list has parts, and its node must still start.
     let is_list = count > 1 && (count == validators || (count < validators && bytes(text).is_err()));
     if count > 1 && validators > 1 && count != validators {

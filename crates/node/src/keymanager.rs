@@ -48,8 +48,10 @@ pub(crate) fn start(
         manager: config.switch_keymanager.clone()?,
         passphrase: config.validator_keys_passphrase.clone(),
     };
-    let (node, lock_rotation) = (membership.key.public_key(), LockRotation::of(&config.data));
-    let (directory, shares) = (config.replaced_paths().keystores, own_shares(&membership.lock, &node));
+    let node = membership.key.public_key();
+    let lock_rotation = LockRotation::of(&config.data);
+    let directory = config.replaced_paths().keystores;
+    let shares = own_shares(&membership.lock, &node);
     Some(AbortOnDropHandle::new(tokio::spawn(async move {
         // A present keystore that the client refuses must not keep the new ones from it.
         tokio::join!(delivery.deliver("present", &directory, &shares), async {
@@ -76,7 +78,8 @@ async fn next_shares(
 impl Delivery {
     /// Tries until the keymanager has these shares. `lock` says in the log which lock they belong to.
     async fn deliver(&self, lock: &'static str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
-        let (mut backoff, mut logged) = (Backoff::new(LOOK_PAUSE, LONGEST_PAUSE), None);
+        let mut backoff = Backoff::new(LOOK_PAUSE, LONGEST_PAUSE);
+        let mut logged = None;
         loop {
             let began = Instant::now();
             let imported = self.import(directory, shares).await;

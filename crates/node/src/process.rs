@@ -82,7 +82,8 @@ fn raise_limit() {
 fn system_limit() -> Option<libc::rlimit> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the call writes one such structure.
-    (unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } == 0).then_some(limit)
+    let result = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
+    if result == 0 { Some(limit) } else { None }
 }
 
 /// How many files the process may have open. The limit is divided, so that connections which others open never take the files that

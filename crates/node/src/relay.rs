@@ -71,7 +71,8 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
         key: options.key.clone(),
     };
     let relay = RelayHost::start(config, &mut registry).await?;
-    let (addresses, key) = (relay.addresses(), options.key);
+    let addresses = relay.addresses();
+    let key = options.key;
     tracing::info!(
         topic = "relay",
         http = web.local_addr().map(tracing::field::display).ok(),

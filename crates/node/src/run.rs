@@ -40,35 +40,35 @@ pub fn run<'a>(
         check_settings(&config)?;
         switch::take_first_action(&config)?;
         let keeper = Keeper::new(config.clone(), stop.clone());
-        let noting = async {
+        let report_prepared = async {
             keeper.prepared.cancelled().await;
             prepared();
             std::future::pending().await
         };
         let ended = tokio::select! {
             biased;
-            never = noting => never,
-            ended = beside(&keeper, config, program, stop) => ended,
+            never = report_prepared => never,
+            ended = run_node(&keeper, config, program, stop) => ended,
         };
         keeper.close().await;
         ended
     })
 }
 
-async fn beside(
+async fn run_node(
     keeper: &Arc<Keeper>,
     config: Config,
     program: Program,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    if let Some(open) = UnconfinedReason::of(&config)? {
-        match open {
+    if let Some(reason) = UnconfinedReason::of(&config)? {
+        match reason {
             UnconfinedReason::System(_) | UnconfinedReason::Pipe => {
-                tracing::warn!(topic = "keeper", "{open}")
+                tracing::warn!(topic = "keeper", "{reason}")
             }
-            _ => tracing::info!(topic = "keeper", "{open}"),
+            _ => tracing::info!(topic = "keeper", "{reason}"),
         }
-        return start_and_run(config, keeper.link(), Some(open), stop).await;
+        return start_and_run(config, keeper.link(), Some(reason), stop).await;
     }
     // A directory that cannot take the marker has no ledger either, and the node's own error says more about that.
     if let Err(error) = note_confinement(&config.data) {
@@ -99,20 +99,22 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
     Box::pin(async move {
         let _vital = net::Vital::begin();
         let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::UnixStream::from_std(socket));
-        let (keeper, stop) = (Link::over(socket.map_err(Error::Confinement)?), CancellationToken::new());
+        let keeper = Link::over(socket.map_err(Error::Confinement)?);
+        let stop = CancellationToken::new();
         tracing::info!(
             topic = "keeper",
             "the network code is confined, and has no access to the key shares or the slashing ledger"
         );
         telemetry::usage::note_keeper(Duration::ZERO);
-        let (stopping, stops) = (keeper.ask(Request::AwaitStop), stop.clone());
+        let stop_request = keeper.ask(Request::AwaitStop);
+        let stop_node = stop.clone();
         let _helpers = [
             tokio::spawn(async move {
                 // Without its keeper the node has to stop too.
-                let _ = stopping.await;
-                stops.cancel();
+                let _ = stop_request.await;
+                stop_node.cancel();
             }),
-            tokio::spawn(report(keeper.clone(), config.log_counters.clone())),
+            tokio::spawn(report_keeper_usage(keeper.clone(), config.log_counters.clone())),
         ]
         .map(AbortOnDropHandle::new);
         let ended = match start_and_run(config, keeper.clone(), None, stop).await {
@@ -125,7 +127,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
     })
 }
 
-async fn report(keeper: Link, counters: telemetry::logging::Counters) {
+async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counters) {
     while let Ok(Answer::Usage { processor, logged }) = keeper.ask(Request::Usage).await {
         telemetry::usage::note_keeper(processor);
         counters.add(logged);

@@ -60,7 +60,6 @@ pub(crate) struct Components {
     pub(crate) selections: SelectionStore,
     /// The selection proofs that were stored before this start.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
-    /// The slashing ledger's file.
     pub(crate) data: DataDirectory,
     /// At the first start with new key shares: the slot in which they begin.
     pub(crate) new_shares_begin: Option<eth::Slot>,
@@ -97,7 +96,7 @@ pub(crate) struct Runtime {
     withheld: Option<Reason>,
     start_check: Option<StartCheck>,
     /// This node's own consensus messages, which the engine receives like those of peers.
-    own: VecDeque<ConsensusMessage>,
+    own_messages: VecDeque<ConsensusMessage>,
     results: mpsc::Receiver<Input>,
     result_sender: mpsc::Sender<Input>,
     tasks: TaskTracker,
@@ -132,7 +131,7 @@ impl Runtime {
             next_query: 0,
             withheld: None,
             start_check: None,
-            own: VecDeque::new(),
+            own_messages: VecDeque::new(),
             results,
             result_sender,
             tasks: TaskTracker::new(),
@@ -179,7 +178,8 @@ impl Runtime {
         }
         let chain = self.parts.chain.clone();
         let mut quiet_moment = Box::pin(chain.quiet_moment());
-        let (mut searched, mut is_leaving) = (None, false);
+        let mut searched = None;
+        let mut is_leaving = false;
         loop {
             if self.parts.engine.may_stop() {
                 shutdown.cancel();
@@ -205,7 +205,8 @@ impl Runtime {
                 slot = &mut quiet_moment => {
                     quiet_moment.set(chain.quiet_moment());
                     // After a correction of the clock the same moment can come twice.
-                    if searched.replace(slot) != Some(slot) {
+                    if searched != Some(slot) {
+                        searched = Some(slot);
                         let open = self.parts.engine.open_duties();
                         self.tasks.spawn(chain.clone().search_block(slot, open, self.input_sender()));
                     }
@@ -228,9 +229,9 @@ impl Runtime {
     /// Like `step`. `from` is the peer that sent the input, if one did.
     fn step_from(&mut self, from: Option<qbft::PeerIndex>, input: Input) {
         let mut outputs = Vec::new();
-        self.feed(from, input, &mut outputs);
-        while let Some(message) = self.own.pop_front() {
-            self.feed(None, Input::Consensus { from: self.parts.me, message }, &mut outputs);
+        self.feed_engine(from, input, &mut outputs);
+        while let Some(message) = self.own_messages.pop_front() {
+            self.feed_engine(None, Input::Consensus { from: self.parts.me, message }, &mut outputs);
         }
         self.note_slot();
         self.note_withheld();
@@ -238,7 +239,7 @@ impl Runtime {
     }
 
     /// Feeds the engine one input and carries out its outputs.
-    fn feed(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
+    fn feed_engine(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
         let Components { engine, clock, recorder, chain, .. } = &mut self.parts;
         if let Input::FeeRecipients(changed) = &input {
             chain.note_fee_recipients(changed);

@@ -63,7 +63,8 @@ impl OwnSigning {
         let own = shares.iter().map(|shares| Arc::clone(shares) as Arc<dyn Signer>);
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
-        let (status, validators) = (Arc::clone(&chain.config.status), chain.config.fee_recipients.len());
+        let status = Arc::clone(&chain.config.status);
+        let validators = chain.config.fee_recipients.len();
         let signer_count = shares.iter().count() + remote_signers.len();
         status.update(|state| state.starting_signers = signer_count);
         status.set_signers(signers.assignment());
@@ -77,32 +78,35 @@ impl OwnSigning {
         });
         let selections = Selections::new(Arc::clone(&client), Arc::clone(&spec), validators);
         let proposer_messages = ProposerMessages::new(Arc::clone(&client), chain.clone());
-        let more = {
-            let (signers, selections, proposer_messages) =
-                (Arc::clone(&signers), selections.clone(), proposer_messages.clone());
+        let use_new_shares = {
+            let signers = Arc::clone(&signers);
+            let selections = selections.clone();
+            let proposer_messages = proposer_messages.clone();
             move || {
                 signers.assign();
                 selections.request_again();
                 proposer_messages.request_again();
             }
         };
-        let mut tasks = vec![match new_shares_begin {
+        let client_task = match new_shares_begin {
             Some(first) => tokio::spawn(Arc::clone(&client).run_with_new_shares(first, validators)),
             None => tokio::spawn(Arc::clone(&client).run()),
-        }];
-        tasks.push(tokio::spawn(proposer_messages.clone().follow_builders()));
+        };
+        let mut tasks = vec![client_task, tokio::spawn(proposer_messages.clone().follow_builders())];
         for (position, signer) in remote_signers.into_iter().enumerate() {
             tasks.push(tokio::spawn(crate::gloas::watch_signer(
                 chain.clone(),
                 position,
                 Arc::clone(&signer),
             )));
-            tasks.push(tokio::spawn(remote::watch(signer, position, Arc::clone(&status), more.clone())));
+            let watch_keys = remote::watch(signer, position, Arc::clone(&status), use_new_shares.clone());
+            tasks.push(tokio::spawn(watch_keys));
         }
         let coming = Arc::default();
         let coming_duties = Arc::downgrade(&coming);
         if let Some(shares) = shares {
-            tasks.push(tokio::spawn(follow_decryption(shares, Arc::clone(&signers), chain, coming, more)));
+            let decryption = follow_decryption(shares, Arc::clone(&signers), chain, coming, use_new_shares);
+            tasks.push(tokio::spawn(decryption));
         }
         OwnSigning { client, signers, selections, proposer_messages, spec, coming_duties, tasks }
     }
@@ -113,13 +117,14 @@ impl OwnSigning {
     }
 
     /// Takes the chain's new head.
-    pub(crate) fn saw(&self, head: &Head) {
+    pub(crate) fn note_head(&self, head: &Head) {
         self.client.saw(client_head(head));
     }
 
     /// Takes the duties of an epoch. Kinds of duties that the beacon node did not report stay as they were.
-    pub(crate) fn resolved(&self, resolved: &EpochDuties) {
-        let (duties, epoch) = (self.client.duties(), resolved.epoch);
+    pub(crate) fn set_duties(&self, resolved: &EpochDuties) {
+        let duties = self.client.duties();
+        let epoch = resolved.epoch;
         if let Some(coming) = self.coming_duties.upgrade() {
             coming.lock().add(resolved);
         }
@@ -141,7 +146,7 @@ impl OwnSigning {
             };
             duties.set_payload_committee(epoch, resolved.payload_committee.iter().map(duty).collect());
         }
-        // It keeps them for two epochs, and the long lists are of no use to it.
+        // `ProposerMessages` keeps the duties for two epochs, and does not need the long lists.
         self.proposer_messages.request(EpochDuties {
             attesters: Vec::new(),
             validators: Default::default(),
@@ -180,21 +185,21 @@ impl OwnSigning {
     }
 }
 
-/// Follows the decryption of the node's keystores, shows its progress, and has the keeper take validators with a duty first. `more` is
-/// called with each report of the progress.
+/// Follows the decryption of the node's keystores, shows its progress, and has the keeper take validators with a duty first.
+/// `use_new_shares` is called with each report of the progress.
 async fn follow_decryption(
     shares: Arc<OwnShares>,
     signers: Arc<Signers>,
     chain: ChainClient,
     coming: Arc<Mutex<ComingDuties>>,
-    more: impl Fn(),
+    use_new_shares: impl Fn(),
 ) {
     let config = &chain.config;
     let show_progress = || {
         let opened = OpenedKeystores { ready: shares.held.lock().len(), all: config.fee_recipients.len() };
         config.status.update(|state| state.opened_keystores = Some(opened));
     };
-    let usable = || {
+    let on_ready = || {
         signers.assign();
         show_progress();
     };
@@ -204,7 +209,7 @@ async fn follow_decryption(
         coming.most_urgent(ready)
     };
     show_progress();
-    let are_open = shares.follow(usable, more, urgent).await;
+    let are_open = shares.follow(on_ready, use_new_shares, urgent).await;
     config.status.update(|state| {
         state.opened_keystores = None;
         state.are_keystores_locked = !are_open;

@@ -45,17 +45,18 @@ const BEACON_PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two log lines about a beacon node that does not answer yet.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Runs a node until the shutdown. `open` says why it shares the process of its keeper.
+/// Runs a node until the shutdown. `unconfined_reason` says why it shares the process of its keeper.
 pub(crate) async fn start_and_run(
     config: Config,
     keeper: Link,
-    open: Option<UnconfinedReason>,
+    unconfined_reason: Option<UnconfinedReason>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
     // Cancelled by parts of the node that have to end it, and when the start fails. `stop` does that at once only until the node runs.
     let shutdown = CancellationToken::new();
     let stops_at_once = AbortOnDropHandle::new(tokio::spawn({
-        let (stop, shutdown) = (stop.clone(), shutdown.clone());
+        let stop = stop.clone();
+        let shutdown = shutdown.clone();
         async move {
             stop.cancelled().await;
             shutdown.cancel();
@@ -63,9 +64,8 @@ pub(crate) async fn start_and_run(
     }));
     let _ends_all_parts = shutdown.clone().drop_guard();
     let membership = Membership::load(&config.membership())?;
-    keeper
-        .tell(Request::Prepare(PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())))))
-        .await?;
+    let preloaded = PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())));
+    keeper.tell(Request::Prepare(preloaded)).await?;
     let mut setup = Setup::prepare(&config, membership, false, &shutdown).await?;
     // Not earlier: a second process, which finds the ports in use, must not remove the mapping of the node that runs.
     let mapping = map_port(&config);
@@ -97,7 +97,8 @@ pub(crate) async fn start_and_run(
     };
 
     setup.alerts.beacon_node_answers();
-    let (has_new_shares, mut unused_since) = (setup.first_start.is_some(), None);
+    let has_new_shares = setup.first_start.is_some();
+    let mut unused_since = None;
     if let Some(first_start) = setup.first_start.take() {
         if first_start.is_far(&known.spec) {
             keeper.tell(Request::DecryptAhead).await?;
@@ -113,7 +114,9 @@ pub(crate) async fn start_and_run(
     let restart = RestartRequest::new(stop.child_token(), shutdown.clone());
     let chain =
         Chain { known, beacon_nodes, registrations: registrations.clone(), unused_since, has_new_shares };
-    let node = Node::start(&config, setup, chain, registry, (&keeper, open), (&restart, &shutdown)).await?;
+    let node =
+        Node::start(&config, setup, chain, registry, (&keeper, unconfined_reason), (&restart, &shutdown))
+            .await?;
     node.carrier().follow(mapping.watch()).await;
     keeper.tell(Request::Prepared).await?;
     drop(stops_at_once);
@@ -142,11 +145,16 @@ pub fn map_port(config: &Config) -> net::PortMapping {
 /// # Errors
 /// No node would start with these settings.
 pub fn check_settings(config: &Config) -> Result<(), Error> {
-    config.graffiti.as_deref().map(graffiti::check).transpose()?;
+    if let Some(text) = config.graffiti.as_deref() {
+        graffiti::check(text)?;
+    }
     peers::external(&config.p2p_external)?;
-    config.validator_api_tls.clone().map(Tls::load).transpose()?;
+    if let Some(files) = config.validator_api_tls.clone() {
+        Tls::load(files)?;
+    }
     config.remote_signers.iter().try_for_each(signer::RemoteSignerConfig::check)?;
-    let (endpoints, headers) = (config.all_beacon_node_endpoints(), config.beacon_node_headers.clone());
+    let endpoints = config.all_beacon_node_endpoints();
+    let headers = config.beacon_node_headers.clone();
     Client::new(ClientConfig { endpoints, headers, ..ClientConfig::default() }, &mut Registry::default())?;
     let listeners = [
         ("--validator-api-address", config.validator_api_address.as_slice()),
@@ -159,7 +167,8 @@ pub fn check_settings(config: &Config) -> Result<(), Error> {
         one.port() != 0 && one.port() == other.port() && (one.ip() == other.ip() || has_all)
     };
     for (earlier, later) in [(0, 1), (0, 2), (1, 2)] {
-        let ((other, taken), (flag, wanted)) = (listeners[earlier], listeners[later]);
+        let (other, taken) = listeners[earlier];
+        let (flag, wanted) = listeners[later];
         if let Some(address) = wanted.iter().find(|one| taken.iter().any(|other| overlap(one, other))) {
             let why = format!("{other} has the port {} too. Give each its own", address.port());
             return Err(Error::Setting { flag, why });

@@ -13,10 +13,10 @@ use super::ChainClient;
 impl ChainClient {
     /// What the beacon nodes know of a block that a value of this duty attests to or builds on.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
-        let (client, mut check) =
-            (self.pursuing_client().noting_source(), BlockCheck::new(duty, block, &self.config.spec));
+        let client = self.pursuing_client().noting_source();
+        let mut check = BlockCheck::new(duty, block, &self.config.spec);
         loop {
-            match check.answer(header(&client, check.query()).await) {
+            match check.answer(fetch_header(&client, check.query()).await) {
                 ControlFlow::Continue(next) => check = next,
                 ControlFlow::Break((status, position)) => {
                     return Input::BlockChecked {
@@ -33,17 +33,19 @@ impl ChainClient {
 }
 
 /// The header, unless there is no such block or the request fails.
-pub(super) async fn header(client: &Client, query: HeaderQuery) -> Option<BlockHeader> {
+pub(super) async fn fetch_header(client: &Client, query: HeaderQuery) -> Option<BlockHeader> {
     let summary = match query {
         HeaderQuery::Root(root) => {
-            client.block_header(root, |summary| prefers_header(&of_summary(summary))).await
+            client.block_header(root, |summary| prefers_header(&header_of_summary(summary))).await
         }
         HeaderQuery::Slot(slot) => client.block_if_shown(slot).await,
         HeaderQuery::Head => client.head().await.map(Some),
     };
-    summary.ok().flatten().as_ref().map(of_summary)
+    summary.ok().flatten().as_ref().map(header_of_summary)
 }
 
-fn of_summary(&BlockSummary { root, slot, parent_root, execution_optimistic }: &BlockSummary) -> BlockHeader {
+fn header_of_summary(
+    &BlockSummary { root, slot, parent_root, execution_optimistic }: &BlockSummary,
+) -> BlockHeader {
     BlockHeader { root, slot, parent_root, is_optimistic: execution_optimistic }
 }

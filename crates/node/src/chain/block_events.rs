@@ -36,7 +36,7 @@ impl BlockWatch {
     }
 
     /// Takes an event with one of [`TOPICS`].
-    pub(super) fn event(
+    pub(super) fn note_event(
         &mut self,
         beacon_node: &str,
         (topic, data): (&str, &str),
@@ -60,7 +60,7 @@ impl BlockWatch {
     }
 
     /// Takes a new head: the beacon node has processed the block.
-    pub(super) fn head(&mut self, beacon_node: &str, block: Root, now: Time) {
+    pub(super) fn note_head(&mut self, beacon_node: &str, block: Root, now: Time) {
         if let Some((_, heard)) = self.heard.take_if(|(heard, _)| *heard == block) {
             self.metrics.processed(beacon_node, since(heard, now));
         }
@@ -91,14 +91,14 @@ mod tests {
         let mut watch = BlockWatch::new(BlockMetrics::register(&mut registry));
         let block = format!(r#"{{"slot":"10","block":"{}","execution_optimistic":false}}"#, Root([7; 32]));
         let at = |ms| Time(120_000_000_000).plus_ms(ms);
-        let mut event = |topic, data: &str, ms| watch.event("bn", (topic, data), at(ms), &spec);
+        let mut event = |topic, data: &str, ms| watch.note_event("bn", (topic, data), at(ms), &spec);
         event("block_gossip", &block, 1_000).expect("an event");
         event("block", &block, 1_500).expect("an event");
         event("chain_reorg", r#"{"slot":"10","depth":"3","old_head_block":"0x00"}"#, 1_500)
             .expect("an event");
         assert!(event("block", "{}", 0).is_err());
-        watch.head("bn", Root([7; 32]), at(1_750));
-        watch.head("bn", Root([7; 32]), at(9_000));
+        watch.note_head("bn", Root([7; 32]), at(1_750));
+        watch.note_head("bn", Root([7; 32]), at(9_000));
         let mut text = String::new();
         encode(&mut text, &registry).expect("a string takes all");
         for (name, sum) in [

@@ -47,9 +47,10 @@ impl ChainClient {
             && let Some(block) = open[position].decided_block
             && let Ok(Some(_)) = self.config.client.block_header(block, |_| true).await
         {
-            let _ = inputs.send(self.published_by_peer(open.remove(position), block)).await;
+            let proposal = open.remove(position);
+            let _ = inputs.send(self.published_by_peer(proposal, block)).await;
         }
-        let found = self.done_in(slot, &open).await.unwrap_or_else(|error| {
+        let found = self.find_done_duties(slot, &open).await.unwrap_or_else(|error| {
             tracing::debug!(topic = "tracker", %slot, %error, "cannot tell whether peers have done open duties");
             Vec::new()
         });
@@ -62,7 +63,7 @@ impl ChainClient {
     }
 
     /// The open duties that this slot's block shows to be done. The block is read only if it can show one.
-    pub(super) async fn done_in(
+    pub(super) async fn find_done_duties(
         &self,
         slot: Slot,
         open: &[OpenDuty],
@@ -83,9 +84,10 @@ impl ChainClient {
         for &OpenDuty { duty, ref keys, decided_block } in open {
             let signers = self.signers_in(&block, duty).await?;
             let seats: Vec<Seat> = keys.intersection(&signers).copied().map(Seat::from).collect();
-            if !seats.is_empty()
-                && (duty.kind != DutyKind::Proposer || self.adopt_block(duty, decided_block).await)
-            {
+            if seats.is_empty() {
+                continue;
+            }
+            if duty.kind != DutyKind::Proposer || self.adopt_block(duty, decided_block).await {
                 done.push((duty, seats));
             }
         }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::ChainClient;
-use super::open_epochs::{Answer, Begun, Told};
+use super::open_epochs::{Answer, DutyRequests, KnownDuties};
 
 /// Unknown duties of an epoch cause a warning from this many slots before that epoch.
 const SOON_SLOTS: u64 = 2;
@@ -26,48 +26,53 @@ impl ChainClient {
     /// Fetches the duties of an epoch, and tells the engine all that is known whenever requests have ended. The engine asks again for
     /// what is lacking.
     pub(crate) async fn resolve(self, epoch: Epoch, inputs: mpsc::Sender<Input>) {
-        let begun = self.begin_requests(epoch);
-        if begun.kinds.is_empty() {
+        let requests = self.begin_requests(epoch);
+        if requests.kinds.is_empty() {
             return;
         }
-        let Some(indices) = self.indices_for(&begun).await else {
-            let failures = begun.kinds.iter().map(|kind| (*kind, None)).collect();
-            self.end_requests(&begun, failures);
+        let Some(indices) = self.indices_for(&requests).await else {
+            let failures = requests.kinds.iter().map(|kind| (*kind, None)).collect();
+            self.end_requests(&requests, failures);
             let _ = inputs.send(Input::ResolveFailed(epoch)).await;
             return;
         };
         let validators: Vec<ValidatorIndex> = indices.keys().copied().collect();
         let mut running: FuturesUnordered<_> =
-            begun.kinds.iter().map(|kind| self.request_duties(&begun, *kind, &validators)).collect();
+            requests.kinds.iter().map(|kind| self.request_duties(&requests, *kind, &validators)).collect();
         while let Some(first) = running.next().await {
-            let mut ends = vec![first];
+            let mut results = vec![first];
             let grace_ends = Instant::now() + GRACE;
             while let Ok(Some(next)) = timeout_at(grace_ends, running.next()).await {
-                ends.push(next);
+                results.push(next);
             }
-            let ended: Vec<DutyKind> = ends.iter().map(|(kind, _)| *kind).collect();
-            let Some(told) = self.end_requests(&begun, ends) else { return };
-            let duties = self.duties_of(epoch, told, &indices);
+            let ended: Vec<DutyKind> = results.iter().map(|(kind, _)| *kind).collect();
+            let Some(known) = self.end_requests(&requests, results) else { return };
+            let duties = self.duties_of(epoch, known, &indices);
             self.subscribe_duties(&duties, &ended);
             let _ = inputs.send(Input::Resolved(duties)).await;
         }
     }
 
-    fn begin_requests(&self, epoch: Epoch) -> Begun {
+    fn begin_requests(&self, epoch: Epoch) -> DutyRequests {
         let mut kinds = vec![DutyKind::Proposer, DutyKind::Attester, DutyKind::SyncMessage];
         if self.config.spec.fork_at(epoch) >= Fork::Gloas {
             kinds.push(DutyKind::PayloadAttestation);
         }
         let dependent_root = self.dependent_root(epoch);
-        let begun = self.state.open_epochs.lock().begin(epoch, &kinds, self.current_slot(), dependent_root);
+        let requests =
+            self.state.open_epochs.lock().begin(epoch, &kinds, self.current_slot(), dependent_root);
         self.show_lacking_duties();
-        begun
+        requests
     }
 
-    fn end_requests(&self, begun: &Begun, ends: Vec<(DutyKind, Option<Answer>)>) -> Option<Told> {
-        let told = self.state.open_epochs.lock().end(begun, ends, self.current_slot());
+    fn end_requests(
+        &self,
+        requests: &DutyRequests,
+        results: Vec<(DutyKind, Option<Answer>)>,
+    ) -> Option<KnownDuties> {
+        let known = self.state.open_epochs.lock().end(requests, results, self.current_slot());
         self.show_lacking_duties();
-        told
+        known
     }
 
     /// The block that fixes the epoch's attesters, if the head names it.
@@ -78,23 +83,23 @@ impl ChainClient {
             1 => head.current_dependent_root,
             _ => return None,
         };
-        Some(root).filter(|root| !root.is_zero())
+        if root.is_zero() { None } else { Some(root) }
     }
 
     /// The cluster's validators. A repeated request does not refresh them, because that is the heaviest query of all.
-    async fn indices_for(&self, begun: &Begun) -> Option<Indices> {
+    async fn indices_for(&self, requests: &DutyRequests) -> Option<Indices> {
         let known = self.known_indices();
-        if begun.is_repeated && !known.is_empty() {
+        if requests.is_repeated && !known.is_empty() {
             return Some(known);
         }
-        let epoch = begun.epoch;
+        let epoch = requests.epoch;
         let indices = self.indices().await;
         match &indices {
             Some(indices) => {
                 let validators = indices.keys().copied().collect();
                 tokio::spawn(self.clone().subscribe_next_sync_members(epoch, validators));
             }
-            None if begun.is_repeated => {}
+            None if requests.is_repeated => {}
             None => tracing::warn!(
                 topic = "sched", %epoch,
                 "cannot fetch the duties of the epoch yet: no beacon node has told the indices of the validators"
@@ -105,7 +110,8 @@ impl ChainClient {
 
     /// Reports lacking duties of the current epoch only after a slot of it, because a further request may succeed.
     fn show_lacking_duties(&self) {
-        let (spec, slot) = (&self.config.spec, self.current_slot());
+        let spec = &self.config.spec;
+        let slot = self.current_slot();
         let epoch = spec.epoch_of(slot);
         let since = self.state.open_epochs.lock().lacking_since(epoch);
         let are_unknown = since.is_some_and(|since| since.max(spec.first_slot(epoch)) < slot);
@@ -122,24 +128,28 @@ impl ChainClient {
     /// Requests one kind of duties. The answer is of use until the epoch ends.
     async fn request_duties(
         &self,
-        begun: &Begun,
+        requests: &DutyRequests,
         kind: DutyKind,
         validators: &[ValidatorIndex],
     ) -> (DutyKind, Option<Answer>) {
-        let (spec, epoch) = (&self.config.spec, begun.epoch);
+        let spec = &self.config.spec;
+        let epoch = requests.epoch;
         let end_ns = spec.slot_start_ns(spec.first_slot(Epoch(epoch.0.saturating_add(1))));
         let client = self.config.client.until(self.config.clock.instant(duty::Time(end_ns)).into());
         let ask = async || match kind {
             DutyKind::Proposer => client.proposer_duties(epoch).await.map(Answer::Proposers),
             DutyKind::SyncMessage => client.sync_duties(epoch, validators).await.map(Answer::SyncMembers),
             DutyKind::PayloadAttestation => {
-                client.ptc_duties(epoch, validators).await.map(|told| Answer::PayloadCommittee(told.data))
+                client.ptc_duties(epoch, validators).await.map(|known| Answer::PayloadCommittee(known.data))
             }
             _ => client.attester_duties(epoch, validators).await.map(Answer::Attesters),
         };
         let mut answer = ask().await;
-        if answer.as_ref().is_ok_and(|answer| self.note_whether_newly_empty(kind, answer)) {
-            // An empty list would stand for a whole epoch, so one that follows duties or a start needs a second answer.
+        if let Ok(first) = &answer
+            && self.note_whether_newly_empty(kind, first)
+        {
+            // A wrongly empty list would cost the duties of a whole epoch. So the first empty answer, after a start or after answers
+            // with duties, has to be confirmed.
             answer = ask().await;
             if let Ok(second) = &answer {
                 self.note_whether_newly_empty(kind, second);
@@ -148,7 +158,7 @@ impl ChainClient {
         match &answer {
             Ok(Answer::SyncMembers(members)) => self.subscribe_sync_members(epoch, members),
             Ok(_) => {}
-            Err(error) if self.is_soon(epoch) && !begun.is_repeated => {
+            Err(error) if self.is_soon(epoch) && !requests.is_repeated => {
                 tracing::warn!(topic = "sched", %epoch, %kind, %error, "cannot fetch these duties of the epoch yet");
             }
             Err(error) => {
@@ -182,7 +192,7 @@ impl ChainClient {
     }
 
     /// The index decides which validator a duty is for, whatever key the beacon node writes next to it.
-    fn duties_of(&self, epoch: Epoch, told: Told, indices: &Indices) -> EpochDuties {
+    fn duties_of(&self, epoch: Epoch, known: KnownDuties, indices: &Indices) -> EpochDuties {
         let spec = &self.config.spec;
         let attesting = |mut duty: AttesterDuty| {
             duty.pubkey = indices.get(&duty.validator_index)?.0;
@@ -190,8 +200,10 @@ impl ChainClient {
         };
         let proposing = |duty: ProposerDuty| {
             let key = *indices.get(&duty.validator_index)?;
-            let proposer = ProposerSlot { slot: duty.slot, key, validator: duty.validator_index };
-            (spec.epoch_of(duty.slot) == epoch).then_some(proposer)
+            if spec.epoch_of(duty.slot) != epoch {
+                return None;
+            }
+            Some(ProposerSlot { slot: duty.slot, key, validator: duty.validator_index })
         };
         let voting = |duty: PtcDuty| {
             let key = *indices.get(&duty.validator_index)?;
@@ -202,10 +214,10 @@ impl ChainClient {
             let subcommittees = duty.subcommittees(spec.preset).into_iter().collect();
             Some(SyncMember { key, validator: duty.validator_index, subcommittees })
         };
-        let unknown = told.unknown.into_iter().collect();
+        let unknown = known.unknown.into_iter().collect();
         let mut duties =
             EpochDuties { epoch, validators: indices.clone(), unknown, ..EpochDuties::default() };
-        for answer in told.answers {
+        for answer in known.answers {
             match answer {
                 Answer::Attesters(attesters) => {
                     duties.attester_dependent_root = attesters.dependent_root;

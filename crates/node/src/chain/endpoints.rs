@@ -39,7 +39,7 @@ const BETWEEN_REMINDERS: Duration = Duration::from_secs(600);
 struct Outage {
     since: Instant,
     condition: Condition,
-    told_at: Instant,
+    logged_at: Instant,
 }
 
 /// What is known of the endpoints, by their positions.
@@ -62,7 +62,8 @@ impl Findings {
         let is_synced = status
             .as_ref()
             .map(|told| !(told.is_syncing || told.is_optimistic || told.el_offline || has_stalled));
-        match (is_synced, self.statuses.insert(position, status)) {
+        let previous = self.statuses.insert(position, status);
+        match (is_synced, previous) {
             (Some(true), _) => _ = self.synced_since.entry(position).or_insert(slot),
             // One lost poll is too short a time to fall behind and catch up.
             (None, Some(Some(_))) => {}
@@ -74,15 +75,16 @@ impl Findings {
     fn slots_behind_peers(&self, position: usize) -> Option<u64> {
         let own = self.overview.local.get(position)?;
         let mut heads = self.overview.reports.iter().flatten().map(|report| report.head_slot);
-        (own.report.condition == Condition::Behind && heads.any(|slot| slot > own.head_slot))
-            .then_some(own.slots_behind)
+        let is_behind = own.report.condition == Condition::Behind && heads.any(|slot| slot > own.head_slot);
+        if is_behind { Some(own.slots_behind) } else { None }
     }
 
     /// The state of the first of these endpoints that answers. `None` while that may be one whose first poll has not ended.
     fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
         let answering = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
         let Some((position, status)) = answering else {
-            return positions.iter().all(|at| self.statuses.contains_key(at)).then_some(BeaconNode::Down);
+            let are_all_polled = positions.iter().all(|at| self.statuses.contains_key(at));
+            return if are_all_polled { Some(BeaconNode::Down) } else { None };
         };
         let behind_peers = self.slots_behind_peers(position);
         Some(BeaconNode::Up {
@@ -99,7 +101,7 @@ impl ChainClient {
         let answered = Notify::new();
         tokio::select! {
             () = self.poll_status(position, inputs, &answered) => {}
-            () = self.poll_rarely(position, inputs, &answered) => {}
+            () = self.poll_peers_and_clients(position, inputs, &answered) => {}
         }
     }
 
@@ -121,31 +123,37 @@ impl ChainClient {
                 is_syncing: told.is_syncing,
                 lacks_execution: told.is_optimistic || told.el_offline,
             });
-            self.find(|findings| findings.note_status(position, told, self.current_slot()));
+            self.update_findings(|findings| findings.note_status(position, told, self.current_slot()));
             self.remind_of_outage(position);
             if inputs.send(Input::SyncStatus { source: id(position), status }).await.is_err() {
                 return;
             }
-            status.iter().for_each(|_| answered.notify_one());
+            if status.is_some() {
+                answered.notify_one();
+            }
         }
     }
 
     /// Requests what seldom changes, whenever it is due and the endpoint has just answered.
-    async fn poll_rarely(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
-        let (client, spec) = (&self.config.client, &self.config.spec);
+    async fn poll_peers_and_clients(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
+        let client = &self.config.client;
+        let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
         let (between_peers, between_names) = rare_pauses(Duration::from_millis(spec.slot_duration_ms), epoch);
-        let (mut peers_at, mut names_at, mut connections) = (Instant::now(), Instant::now(), 1);
+        let mut peers_at = Instant::now();
+        let mut names_at = Instant::now();
+        let mut connections = 1;
         loop {
             answered.notified().await;
             // The first connection may come before or after the first request for the names, and is no news.
             let opened = self.state.subscriptions.borrow().connections(position).max(1);
-            let is_reconnected = std::mem::replace(&mut connections, opened) != opened;
+            let is_reconnected = opened != connections;
+            connections = opened;
             let now = Instant::now();
             if is_reconnected || now >= peers_at {
                 let peers = client.at(position).peer_count().await.ok().map(|count| count.connected);
                 peers_at = if peers == Some(0) { now } else { now + between_peers };
-                self.find(|findings| match peers {
+                self.update_findings(|findings| match peers {
                     Some(peers) => _ = findings.peers.insert(position, peers),
                     None => _ = findings.peers.remove(&position),
                 });
@@ -172,7 +180,7 @@ impl ChainClient {
     /// Drops what was polled of a spare that is no longer needed.
     pub(super) fn forget_endpoint(&self, position: usize) {
         self.config.status.note_lapse(Lapse::Events(position), None);
-        self.find(|findings| {
+        self.update_findings(|findings| {
             findings.statuses.remove(&position);
             findings.synced_since.remove(&position);
             findings.peers.remove(&position);
@@ -183,7 +191,10 @@ impl ChainClient {
     pub(super) fn synced_head(&self, position: usize) -> Option<Slot> {
         let findings = self.state.endpoints.lock();
         let status = findings.statuses.get(&position)?.as_ref()?;
-        (!status.is_syncing && !status.is_optimistic).then_some(status.head_slot)
+        if status.is_syncing || status.is_optimistic {
+            return None;
+        }
+        Some(status.head_slot)
     }
 
     /// The endpoints that have been synced from this slot until now, the best one first.
@@ -195,7 +206,7 @@ impl ChainClient {
     }
 
     /// Changes the findings, and shows the best endpoint in the node's readiness and metrics.
-    fn find(&self, change: impl FnOnce(&mut Findings)) {
+    fn update_findings(&self, change: impl FnOnce(&mut Findings)) {
         let client = &self.config.client;
         let in_use: Vec<usize> = client.positions().into_iter().filter(|at| !client.is_idle(*at)).collect();
         let mut findings = self.state.endpoints.lock();
@@ -216,24 +227,29 @@ impl ChainClient {
             contradicted: positions(&ranking.contradicted),
             needs_spares: ranking.needs_spares,
         });
-        self.find(|_| {});
+        self.update_findings(|_| {});
     }
 
     /// Takes the engine's review of the beacon nodes.
-    pub(crate) fn reviewed(&self, overview: &Arc<Overview>) {
-        self.find(|findings| findings.overview = Arc::clone(overview));
+    pub(crate) fn note_overview(&self, overview: &Arc<Overview>) {
+        self.update_findings(|findings| findings.overview = Arc::clone(overview));
     }
 
     /// Logs the new condition of a beacon node, with what the client has seen go wrong there.
-    pub(crate) fn condition_changed(&self, source: BeaconNodeId, condition: Condition) {
-        let (client, position) = (&self.config.client, usize::from(source.0));
+    pub(crate) fn note_condition(&self, source: BeaconNodeId, condition: Condition) {
+        let client = &self.config.client;
+        let position = usize::from(source.0);
         let is_unwell = !matches!(condition, Condition::Healthy | Condition::Idle);
         client.set_unwell(position, is_unwell);
-        let problem = client.problem_at(position).filter(|_| is_unwell).map(|problem| problem.to_string());
-        let (mut findings, now) = (self.state.endpoints.lock(), Instant::now());
+        let problem = client.problem_at(position);
+        let problem = if is_unwell { problem.map(|problem| problem.to_string()) } else { None };
+        let mut findings = self.state.endpoints.lock();
+        let now = Instant::now();
         let since = findings.outages.remove(&position).map(|outage| outage.since);
-        let outage = Outage { since: since.unwrap_or(now), condition, told_at: now };
-        findings.outages.extend(is_unwell.then_some((position, outage)));
+        if is_unwell {
+            let outage = Outage { since: since.unwrap_or(now), condition, logged_at: now };
+            findings.outages.insert(position, outage);
+        }
         let detail = findings.overview.local.get(position).copied();
         drop(findings);
         notices::log_beacon_node(
@@ -247,9 +263,10 @@ impl ChainClient {
 
     fn remind_of_outage(&self, position: usize) {
         let mut findings = self.state.endpoints.lock();
-        let outage = findings.outages.get_mut(&position);
-        if let Some(outage) = outage.filter(|outage| outage.told_at.elapsed() >= BETWEEN_REMINDERS) {
-            outage.told_at = Instant::now();
+        if let Some(outage) = findings.outages.get_mut(&position)
+            && outage.logged_at.elapsed() >= BETWEEN_REMINDERS
+        {
+            outage.logged_at = Instant::now();
             let Outage { since, condition, .. } = *outage;
             drop(findings);
             notices::log_lasting_trouble(

@@ -43,7 +43,8 @@ impl ChainClient {
 
     /// Whether the operator has not dropped the exit. Peers send their signatures again after each restart, and would complete it anew.
     async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
-        let (store, epoch) = (self.config.complete_exits.clone(), exit.message.epoch);
+        let store = self.config.complete_exits.clone();
+        let epoch = exit.message.epoch;
         let is_wanted = spawn_blocking(move || !store.withholds(&key, epoch)).await.unwrap_or(false);
         if !is_wanted {
             self.note_exit(key, exit, Outcome::Dropped, "");
@@ -83,7 +84,8 @@ impl ChainClient {
             }
         }
         loop {
-            let (store, all) = (self.config.complete_exits.clone(), exits.clone());
+            let store = self.config.complete_exits.clone();
+            let all = exits.clone();
             let written =
                 spawn_blocking(move || all.iter().try_for_each(|(key, exit)| store.write(key, *exit)));
             let Ok(Err(error)) = written.await else { return };
@@ -102,7 +104,9 @@ impl ChainClient {
         }
         let exited = self.offer_exits(exits).await;
         let _ = spawn_blocking(move || {
-            exited.iter().for_each(|(key, exit)| store.delete(key, exit.message.epoch))
+            for (key, exit) in &exited {
+                store.delete(key, exit.message.epoch);
+            }
         })
         .await;
     }

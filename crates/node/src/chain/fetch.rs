@@ -16,7 +16,7 @@ use duty::{
 };
 use eth::{AttestationData, CommitteeIndex, Fork, Root, Slot, SyncCommitteeContribution};
 
-use super::block_check::header;
+use super::block_check::fetch_header;
 use super::parts::fetch_parts;
 use super::{ChainClient, ChainConfig, id};
 
@@ -31,32 +31,35 @@ impl ChainClient {
         head: Option<Head>,
         source: Option<BeaconNodeId>,
     ) -> Input {
-        let (client, slot) = (self.client_of(source).noting_source(), duty.slot);
+        let client = self.client_of(source).noting_source();
+        let slot = duty.slot;
         let mut info = FetchInfo::default();
         let content = match what {
-            Fetch::Attestation(duties) => self.attestation_data(&client, slot, source).await.map(|data| {
-                let set =
-                    duties.into_iter().map(|duty| (GroupKey(duty.pubkey), AttesterDatum { data, duty }));
-                Some(Content::Attester(set.collect()))
-            }),
+            Fetch::Attestation(duties) => {
+                self.fetch_attestation_data(&client, slot, source).await.map(|data| {
+                    let set =
+                        duties.into_iter().map(|duty| (GroupKey(duty.pubkey), AttesterDatum { data, duty }));
+                    Some(Content::Attester(set.collect()))
+                })
+            }
             Fetch::Block { key, randao_reveal, from_builders, blind } => {
-                let production = self.block(&client, slot, key, randao_reveal, from_builders);
+                let production = self.fetch_block(&client, slot, key, randao_reveal, from_builders);
                 let (produced, committed_by_parent) =
                     self.with_parents_payload(&client, slot, head.as_ref(), production).await;
                 produced.map(|produced| {
                     info.committed_by_parent = committed_by_parent;
                     info.payload_gwei = gwei(produced.payload_value_wei);
                     info.consensus_gwei = gwei(produced.block_value_wei);
-                    self.show_block(duty, key, &produced, &info);
+                    self.record_block_metrics(duty, key, &produced, &info);
                     let (proposal, whole) = block_to_propose(produced.proposal, blind);
                     info.whole_block = whole;
                     Some(Content::Proposer { key, proposal })
                 })
             }
             Fetch::Aggregates { data_root, committees } => {
-                self.aggregates(&client, slot, data_root, committees).await.map(Some)
+                self.fetch_aggregates(&client, slot, data_root, committees).await.map(Some)
             }
-            Fetch::Contributions(wanted) => self.contributions(&client, slot, wanted).await.map(Some),
+            Fetch::Contributions(wanted) => self.fetch_contributions(&client, slot, wanted).await.map(Some),
             Fetch::PayloadAttestation(members) => client.payload_attestation_data(slot).await.map(|data| {
                 data.map(|data| {
                     Content::PayloadAttestation(Arc::new(
@@ -65,14 +68,16 @@ impl ChainClient {
                 })
             }),
         };
-        let Some(content) = content.inspect_err(|error| self.log_failure(duty, source, error)).ok().flatten()
-        else {
+        if let Err(error) = &content {
+            self.log_failure(duty, source, error);
+        }
+        let Ok(Some(content)) = content else {
             return Input::FetchFailed { duty, source };
         };
         info.source = source.or(client.source().map(BeaconNodeId)).unwrap_or_default();
         if let Some(block) = block_to_verify(&content, head.as_ref()) {
-            info.is_optimistic =
-                header(&client, HeaderQuery::Root(block)).await.is_some_and(|header| header.is_optimistic);
+            let header = fetch_header(&client, HeaderQuery::Root(block)).await;
+            info.is_optimistic = header.is_some_and(|header| header.is_optimistic);
         }
         match source {
             Some(source) if info.is_optimistic => {
@@ -83,7 +88,7 @@ impl ChainClient {
                     &EndpointFailure { endpoint, problem: Problem::Unverified },
                 );
             }
-            Some(_) => self.state.fetches.lock().served(duty),
+            Some(_) => self.state.fetches.lock().note_served(duty),
             None => {}
         }
         Input::Fetched { duty, value: wire::charon::value(&self.config.spec, content), info }
@@ -91,7 +96,7 @@ impl ChainClient {
 
     /// Requests one beacon node's attestation data, for the checkpoints in it.
     pub(crate) async fn survey(self, source: BeaconNodeId, slot: Slot) -> Input {
-        let data = self.attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
+        let data = self.fetch_attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
         if let Err(error) = &data {
             tracing::debug!(topic = "fetcher", %slot, %error, "a beacon node does not tell its checkpoints");
         }
@@ -116,7 +121,7 @@ impl ChainClient {
         }
         let in_use: Vec<_> =
             client.positions().into_iter().filter(|at| !client.is_idle(*at)).map(id).collect();
-        let errors = self.state.fetches.lock().failed(duty, source, error.to_string(), &in_use);
+        let errors = self.state.fetches.lock().note_failed(duty, source, error.to_string(), &in_use);
         match errors {
             Some(error) if !self.config.client.are_all_unwell() => {
                 tracing::warn!(topic = "fetcher", %duty, %error, "cannot fetch a value for the duty from a beacon node")
@@ -127,21 +132,22 @@ impl ChainClient {
         }
     }
 
-    /// One of several beacon nodes keeps its vote while it is waited for, and a single one has nobody to outvote it.
-    async fn attestation_data(
+    /// A request to one of several beacon nodes gets more time, so that a slow one still counts when their checkpoints are compared.
+    async fn fetch_attestation_data(
         &self,
         client: &Client,
         slot: Slot,
         source: Option<BeaconNodeId>,
     ) -> Result<AttestationData, beacon::Error> {
         let spec = &self.config.spec;
-        let committee = (spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas).then_some(CommitteeIndex(0));
+        let is_before_gloas = spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas;
+        let committee = if is_before_gloas { Some(CommitteeIndex(0)) } else { None };
         let patience_ms =
             if source.is_some() && client.has_several() { CHECKPOINTS_TIMEOUT_MS.unsigned_abs() } else { 0 };
         client.attestation_data(slot, committee, Duration::from_millis(patience_ms)).await
     }
 
-    async fn block(
+    async fn fetch_block(
         &self,
         client: &Client,
         slot: Slot,
@@ -153,27 +159,29 @@ impl ChainClient {
         let graffiti = graffiti.get(&key).copied();
         let fork = spec.fork_at(spec.epoch_of(slot));
         let boost = if from_builders { builders.boost_factor(fork) } else { 0 };
-        let produced = match fork < Fork::Gloas {
-            true => client.produce_block(spec.preset, slot, randao_reveal, graffiti, boost).await?,
-            false => self.produce_gloas_block(client, slot, randao_reveal, graffiti, boost).await?,
-        };
-        Ok(produced)
+        if fork < Fork::Gloas {
+            client.produce_block(spec.preset, slot, randao_reveal, graffiti, boost).await
+        } else {
+            self.produce_gloas_block(client, slot, randao_reveal, graffiti, boost).await
+        }
     }
 
     /// Shows the block in the metrics, unless another beacon node has built a better one for the duty.
-    fn show_block(&self, duty: Duty, key: GroupKey, produced: &ProducedBlock, info: &FetchInfo) {
+    fn record_block_metrics(&self, duty: Duty, key: GroupKey, produced: &ProducedBlock, info: &FetchInfo) {
         let pays_gwei = info.payload_gwei.unwrap_or(0).saturating_add(info.consensus_gwei.unwrap_or(0));
-        if !self.state.fetches.lock().is_best_block(duty, pays_gwei) {
+        if !self.state.fetches.lock().note_block_value(duty, pays_gwei) {
             return;
         }
         self.config.metrics.upstream.fetched_block(produced.proposal.blinded());
-        if let Some(recipient) = self.fee_recipient(&key).filter(|_| !produced.proposal.blinded()) {
+        if let Some(recipient) = self.fee_recipient(&key)
+            && !produced.proposal.blinded()
+        {
             self.config.metrics.upstream.local_block(produced.proposal.fee_recipient() == recipient);
         }
     }
 
     /// Fetches an aggregate for each committee. If some are missing, the duty continues with the others.
-    async fn aggregates(
+    async fn fetch_aggregates(
         &self,
         client: &Client,
         slot: Slot,
@@ -191,7 +199,7 @@ impl ChainClient {
     }
 
     /// Fetches the wanted contributions, each pair of subcommittee and block once.
-    async fn contributions(
+    async fn fetch_contributions(
         &self,
         client: &Client,
         slot: Slot,
@@ -209,7 +217,9 @@ impl ChainClient {
                 set.entry(one.key).or_default().push(contribution.clone());
             }
         }
-        set.values_mut().for_each(|one| one.sort_by_key(SyncCommitteeContribution::subcommittee_index));
+        for of_validator in set.values_mut() {
+            of_validator.sort_by_key(SyncCommitteeContribution::subcommittee_index);
+        }
         Ok(Content::SyncContribution(Arc::new(set)))
     }
 }

@@ -22,7 +22,7 @@ struct Fetches {
 }
 
 impl FetchLog {
-    fn of(&mut self, duty: Duty) -> &mut Fetches {
+    fn fetches_of(&mut self, duty: Duty) -> &mut Fetches {
         if self.0.len() >= KEPT_DUTIES && !self.0.contains_key(&duty) {
             self.0.pop_first();
         }
@@ -30,30 +30,37 @@ impl FetchLog {
     }
 
     /// Takes the value of a beacon node that was named.
-    pub(super) fn served(&mut self, duty: Duty) {
-        self.of(duty).is_settled = true;
+    pub(super) fn note_served(&mut self, duty: Duty) {
+        self.fetches_of(duty).is_settled = true;
     }
 
     /// Takes an error. Returns all errors once: when every beacon node `in_use` has failed and none has served the duty. A request
     /// without a `source` has been to all that it could go to.
-    pub(super) fn failed(
+    pub(super) fn note_failed(
         &mut self,
         duty: Duty,
         source: Option<BeaconNodeId>,
         error: String,
         in_use: &[BeaconNodeId],
     ) -> Option<String> {
-        let Fetches { errors, is_settled, .. } = self.of(duty);
+        let Fetches { errors, is_settled, .. } = self.fetches_of(duty);
         errors.insert(source, error);
         let have_all_failed = source.is_none() || in_use.iter().all(|id| errors.contains_key(&Some(*id)));
-        (have_all_failed && !std::mem::replace(is_settled, true))
-            .then(|| errors.values().cloned().collect::<Vec<_>>().join(" | "))
+        if !have_all_failed || *is_settled {
+            return None;
+        }
+        *is_settled = true;
+        Some(errors.values().cloned().collect::<Vec<_>>().join(" | "))
     }
 
     /// Takes what a block pays. True if no earlier block of the duty has paid as much.
-    pub(super) fn is_best_block(&mut self, duty: Duty, gwei: u64) -> bool {
-        let best = &mut self.of(duty).best_gwei;
-        std::mem::replace(best, Some(gwei).max(*best)) < Some(gwei)
+    pub(super) fn note_block_value(&mut self, duty: Duty, gwei: u64) -> bool {
+        let best = &mut self.fetches_of(duty).best_gwei;
+        let is_best = *best < Some(gwei);
+        if is_best {
+            *best = Some(gwei);
+        }
+        is_best
     }
 }
 
@@ -73,9 +80,9 @@ mod tests {
     #[test]
     fn a_duty_is_explained_once_and_only_if_no_beacon_node_serves_it() {
         let mut log = FetchLog::default();
-        log.served(proposal(2));
+        log.note_served(proposal(2));
         let mut fails = |slot, source: Option<usize>, error: &str| {
-            log.failed(proposal(slot), source.map(|at| BOTH[at]), error.to_owned(), &BOTH)
+            log.note_failed(proposal(slot), source.map(|at| BOTH[at]), error.to_owned(), &BOTH)
         };
         assert_eq!(fails(1, Some(1), "b"), None);
         assert_eq!(fails(1, Some(0), "a").as_deref(), Some("a | b"));
@@ -89,8 +96,11 @@ mod tests {
     #[test]
     fn only_a_better_block_of_a_duty_counts_and_old_duties_are_forgotten() {
         let mut log = FetchLog::default();
-        assert_eq!([0, 0, 5, 3].map(|gwei| log.is_best_block(proposal(1), gwei)), [true, false, true, false]);
-        (2..1_000).for_each(|slot| log.served(proposal(slot)));
+        assert_eq!(
+            [0, 0, 5, 3].map(|gwei| log.note_block_value(proposal(1), gwei)),
+            [true, false, true, false]
+        );
+        (2..1_000).for_each(|slot| log.note_served(proposal(slot)));
         assert_eq!(log.0.len(), KEPT_DUTIES);
     }
 
@@ -98,7 +108,7 @@ mod tests {
     fn a_full_log_forgets_its_oldest_duty_and_only_for_a_new_one() {
         let (mut log, most) = (FetchLog::default(), KEPT_DUTIES as u64);
         for slot in 0..3 * most {
-            assert_eq!([5, 5].map(|gwei| log.is_best_block(proposal(slot), gwei)), [true, false]);
+            assert_eq!([5, 5].map(|gwei| log.note_block_value(proposal(slot), gwei)), [true, false]);
             assert!(
                 log.0.keys().copied().eq(((slot + 1).saturating_sub(most)..=slot).map(proposal)),
                 "{slot}"

@@ -91,7 +91,7 @@ impl ChainClient {
             let plain_config = BuilderConfig { builders: Default::default(), ..config.clone() };
             let without_builders =
                 client.produce_block_v4(preset, slot, randao_reveal, graffiti, &plain_config);
-            self.despite_builders(slot, with_builders, without_builders).await?
+            self.produce_with_fallback(slot, with_builders, without_builders).await?
         };
         if boost_factor > 0 && !unsigned.is_empty() {
             lost = Some(LostBids::Unsigned(unsigned));
@@ -104,7 +104,7 @@ impl ChainClient {
     ///
     /// A beacon node should pass over a builder that hangs, sends nonsense or signs with another key. The second request serves in case
     /// it does not. But the second block must not displace that of a beacon node which has only used the builders' whole second.
-    pub(super) async fn despite_builders(
+    pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,
         with_builders: impl Future<Output = Result<ProducedBlock, beacon::Error>>,

@@ -51,17 +51,18 @@ impl Pacer {
     fn new(slot: Duration, now: Instant) -> Pacer {
         let mut pacer =
             Pacer { latest: BTreeMap::new(), waiting: Vec::new(), pause: slot / HEADS_A_SLOT, free_at: now };
-        pacer.free_at = pacer.rested(now);
+        pacer.free_at = pacer.earliest_free_at(now);
         pacer
     }
 
     /// The earliest that `free_at` can be.
-    fn rested(&self, now: Instant) -> Instant {
+    fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.pause * (BURST - 1)).unwrap_or(now)
     }
 
     fn push(&mut self, (topic, data, head): Announcement) {
-        if self.latest.insert(topic.clone(), data.clone()).as_ref() != Some(&data) {
+        let previous = self.latest.insert(topic.clone(), data.clone());
+        if previous.as_ref() != Some(&data) {
             self.waiting.retain(|(other, ..)| *other != topic);
             self.waiting.push((topic, data, head));
         }
@@ -72,7 +73,7 @@ impl Pacer {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
         }
-        self.free_at = self.free_at.max(self.rested(now)) + self.pause;
+        self.free_at = self.free_at.max(self.earliest_free_at(now)) + self.pause;
         std::mem::take(&mut self.waiting)
     }
 }
@@ -80,17 +81,20 @@ impl Pacer {
 impl ChainClient {
     /// Passes the endpoint's new heads to the engine. Returns when the engine has stopped.
     pub(super) async fn watch_heads(&self, position: usize, inputs: &mpsc::Sender<Input>) {
-        let (client, spec) = (&self.config.client, &self.config.spec);
+        let client = &self.config.client;
+        let spec = &self.config.spec;
         let endpoint = client.endpoints().swap_remove(position);
         let topics: Vec<&str> =
             HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).chain(slashings::TOPICS).collect();
         let mut events = client.at(position).events(&topics);
         let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
         let mut pacer = Pacer::new(Duration::from_millis(spec.slot_duration_ms), Instant::now());
-        let (mut former, mut warned_at) = (None::<Head>, None::<Instant>);
-        let (mut silence, mut polled) = (Silence::default(), Box::pin(self.polled_heads(position)));
-        let mut looks = tokio::time::interval(Duration::from_millis(spec.slot_duration_ms) / 2);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut former: Option<Head> = None;
+        let mut warned_at: Option<Instant> = None;
+        let mut silence = Silence::default();
+        let mut polled = Box::pin(self.polled_heads(position));
+        let mut silence_checks = tokio::time::interval(Duration::from_millis(spec.slot_duration_ms) / 2);
+        silence_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let item = tokio::select! {
                 item = events.next() => item,
@@ -99,9 +103,11 @@ impl ChainClient {
                     pacer.push((POLLED.to_owned(), format!("{head:?}"), head));
                     None
                 }
-                _ = looks.tick() => {
-                    if self.synced_head(position).is_some_and(|head| silence.note_told(head)) {
-                        self.tell_of_silence(position, &endpoint, silence.is_silent);
+                _ = silence_checks.tick() => {
+                    if let Some(head) = self.synced_head(position)
+                        && silence.note_polled_head(head)
+                    {
+                        self.report_missing_events(position, &endpoint, silence.is_silent);
                     }
                     None
                 }
@@ -109,14 +115,16 @@ impl ChainClient {
             let now = self.config.clock.now();
             let read = match item {
                 Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
-                    self.state.reorganisations.fetch_add(u32::from(name == "chain_reorg"), Ordering::Relaxed);
-                    blocks.event(&endpoint, (&name, &data), now, spec).map_err(cut)
+                    if name == "chain_reorg" {
+                        self.state.reorganisations.fetch_add(1, Ordering::Relaxed);
+                    }
+                    blocks.note_event(&endpoint, (&name, &data), now, spec).map_err(truncate_error)
                 }
                 Some(EventItem::Event { name, data }) if slashings::TOPICS.contains(&name.as_str()) => {
-                    self.slashing_announced(&name, &data).map_err(cut)
+                    self.note_slashing_event(&name, &data).map_err(truncate_error)
                 }
                 Some(EventItem::Event { name, data }) => {
-                    announcement(name, data).map(|event| {
+                    parse_announcement(name, data).map(|event| {
                         silence.note_event(event.2.slot);
                         // A proxy may pass on old events long after the polls have shown newer heads.
                         if !silence.is_silent || former.is_none_or(|head| head.slot <= event.2.slot) {
@@ -148,10 +156,11 @@ impl ChainClient {
                 client.note_head(position, topic, data, &event);
                 let head = head(event);
                 // Many beacon nodes send two events for a head, one in the old format and one in the new.
-                if former.replace(head) == Some(head) {
+                if former == Some(head) {
                     continue;
                 }
-                blocks.head(&endpoint, head.root, now);
+                former = Some(head);
+                blocks.note_head(&endpoint, head.root, now);
                 self.config.metrics.upstream.head(&endpoint, head.slot, self.delay_of(&head));
                 if inputs.send(Input::Head { source: id(position), head }).await.is_err() {
                     return;
@@ -170,8 +179,10 @@ impl ChainClient {
                 {
                     continue;
                 }
-                let told = self.config.client.at(position).head().await.ok();
-                let Some(head) = told.filter(|head| Some(*head) != known) else { continue };
+                let Ok(head) = self.config.client.at(position).head().await else { continue };
+                if known == Some(head) {
+                    continue;
+                }
                 let event = HeadEvent {
                     slot: head.slot,
                     block: head.root,
@@ -185,9 +196,9 @@ impl ChainClient {
         })
     }
 
-    fn tell_of_silence(&self, position: usize, endpoint: &str, is_silent: bool) {
-        self.config.status.note_lapse(Lapse::Events(position), is_silent.then(String::new));
+    fn report_missing_events(&self, position: usize, endpoint: &str, is_silent: bool) {
         if is_silent {
+            self.config.status.note_lapse(Lapse::Events(position), Some(String::new()));
             tracing::warn!(
                 topic = "sse",
                 endpoint,
@@ -195,6 +206,7 @@ impl ChainClient {
                  /eth/v1/events in any proxy before it"
             );
         } else {
+            self.config.status.note_lapse(Lapse::Events(position), None);
             tracing::info!(topic = "sse", endpoint, "the events of this beacon node arrive again");
         }
     }
@@ -214,19 +226,19 @@ impl ChainClient {
 }
 
 /// Reads a head event. Its data is kept for validator clients, so it must be small.
-fn announcement(topic: String, data: String) -> Result<Announcement, String> {
+fn parse_announcement(topic: String, data: String) -> Result<Announcement, String> {
     if !HeadEvent::TOPICS.contains(&topic.as_str()) {
         return Err(format!("the topic {topic:.64} was not requested"));
     }
     if data.len() > Limits::SMALL {
         return Err(format!("a head event has more than {} bytes", Limits::SMALL));
     }
-    let head = HeadEvent::read(&topic, &data).map_err(cut)?;
+    let head = HeadEvent::read(&topic, &data).map_err(truncate_error)?;
     Ok((topic, data, head))
 }
 
 /// An error may quote the whole event.
-fn cut(error: impl ToString) -> String {
+fn truncate_error(error: impl ToString) -> String {
     format!("{:.256}", error.to_string())
 }
 
@@ -245,7 +257,7 @@ mod tests {
     use super::*;
 
     fn of_slot(slot: u64) -> Announcement {
-        announcement("head".to_owned(), format!(r#"{{"slot":"{slot}","block":"{}"}}"#, Root::ZERO))
+        parse_announcement("head".to_owned(), format!(r#"{{"slot":"{slot}","block":"{}"}}"#, Root::ZERO))
             .expect("a head")
     }
 
@@ -280,13 +292,14 @@ mod tests {
     #[test]
     fn events_of_other_topics_and_large_ones_are_refused() {
         let (_, data, _) = of_slot(5);
-        assert!(announcement("tails".to_owned(), data.clone()).is_err());
-        assert!(announcement("head".to_owned(), data + &" ".repeat(Limits::SMALL)).is_err());
+        assert!(parse_announcement("tails".to_owned(), data.clone()).is_err());
+        assert!(parse_announcement("head".to_owned(), data + &" ".repeat(Limits::SMALL)).is_err());
     }
 
     #[test]
     fn the_error_about_an_unreadable_event_is_short() {
-        let error = announcement("head".to_owned(), format!("{:?}", "x".repeat(1_000))).expect_err("no head");
+        let error =
+            parse_announcement("head".to_owned(), format!("{:?}", "x".repeat(1_000))).expect_err("no head");
         assert!(error.chars().count() <= 256, "{error}");
     }
 }

@@ -122,13 +122,18 @@ impl ChainClient {
             // Only the next block can include a sync committee message.
             let is_last = duty.kind == DutyKind::SyncMessage || (block.is_some() && voters.is_none());
             if let Some(voters) = voters {
-                let found = voters.iter().filter(|voter| awaited.validators.remove(voter)).count();
+                let awaited_before = awaited.validators.len();
+                for voter in &voters {
+                    awaited.validators.remove(voter);
+                }
+                let found = awaited_before - awaited.validators.len();
                 let is_overdue = is_last || slot.0 > duty.slot.0 + GRACE_SLOTS;
                 let left_out = if is_overdue { awaited.validators.len() } else { 0 };
                 self.config.status.update(|state| {
                     state.history.note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out))
                 });
-                if left_out > 0 && !std::mem::replace(&mut awaited.is_counted, true) {
+                if left_out > 0 && !awaited.is_counted {
+                    awaited.is_counted = true;
                     self.config.metrics.upstream.left_out(duty.kind, left_out);
                     tracing::debug!(topic = "tracker", %duty, validators = left_out, "the chain has left out published signatures");
                 }
@@ -147,7 +152,8 @@ impl ChainClient {
         duty: Duty,
         block: &Block,
     ) -> Result<Option<Vec<ValidatorIndex>>, beacon::Error> {
-        let (client, spec) = (&self.config.client, &self.config.spec);
+        let client = &self.config.client;
+        let spec = &self.config.spec;
         if duty.kind == DutyKind::SyncMessage {
             let members = client.sync_committee(spec.epoch_of(block.slot())).await?;
             let signed = members.into_iter().zip(block.sync_bits()).filter(|(_, signed)| *signed);
@@ -168,11 +174,14 @@ impl ChainClient {
     /// it is looked for in between only after a reorganisation.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
-        let (mut after, mut buried_at, mut is_on_chain, mut is_in_doubt) = (0, None, false, false);
-        while after < if is_in_doubt { SLOTS_IN_DOUBT } else { SLOTS } {
+        let mut after = 0;
+        let mut reorganisations_at_last_check = None;
+        let mut is_on_chain = false;
+        let mut is_in_doubt = false;
+        while after < SLOTS || (is_in_doubt && after < SLOTS_IN_DOUBT) {
             after = self.quiet_moment().await.0.saturating_sub(slot.0);
             let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
-            if after == 0 || (after < SLOTS && buried_at == reorganisations) {
+            if after == 0 || (after < SLOTS && reorganisations_at_last_check == reorganisations) {
                 continue;
             }
             let answer = self.config.client.block_at(slot).await;
@@ -197,19 +206,22 @@ impl ChainClient {
                 }
             };
             is_on_chain = found.included > 0;
-            let is_buried = is_on_chain && self.state.head.lock().is_some_and(|head| head.slot > slot);
-            buried_at = reorganisations.filter(|_| is_buried);
+            let has_descendant = is_on_chain && self.state.head.lock().is_some_and(|head| head.slot > slot);
+            reorganisations_at_last_check = if has_descendant { reorganisations } else { None };
             self.config
                 .status
                 .update(|state| state.history.note_inclusion(duty, |inclusion| *inclusion = found));
         }
-        self.state.unchecked_blocks.lock().extend(is_on_chain.then_some((slot, block)));
+        if is_on_chain {
+            self.state.unchecked_blocks.lock().insert(slot, block);
+        }
         self.watched_blocks().remove(&block);
     }
 
     /// Waits until the last sixth of a slot begins, and returns that slot.
     pub(crate) async fn quiet_moment(&self) -> Slot {
-        let (spec, now) = (&self.config.spec, self.config.clock.now().0);
+        let spec = &self.config.spec;
+        let now = self.config.clock.now().0;
         let current = spec.slot_at_ns(now);
         let slot = if now < spec.quiet_moment_ns(current) { current } else { Slot(current.0 + 1) };
         let wait_ns = spec.quiet_moment_ns(slot) - now;

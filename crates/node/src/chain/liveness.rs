@@ -23,9 +23,10 @@ enum Unknown {
 }
 
 impl ChainClient {
-    /// While the key shares of a restored node are in doubt, no epoch counts as quiet: newer shares may only pause.
+    /// While the key shares of a restored node are in doubt, an epoch without attestations does not pass the doppelganger check.
+    /// A cluster with newer shares may only be offline, and two sets of shares that both sign can get a validator slashed.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
-        let mut live = self.ask_synced(epoch).await;
+        let mut live = self.ask_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {
             tracing::warn!(
                 topic = "backup", %epoch,
@@ -37,7 +38,7 @@ impl ChainClient {
         Input::Liveness { epoch, live }
     }
 
-    async fn ask_synced(&self, epoch: Epoch) -> Option<BTreeSet<GroupKey>> {
+    async fn ask_synced_beacon_nodes(&self, epoch: Epoch) -> Option<BTreeSet<GroupKey>> {
         let mut failure = None;
         for position in self.synced_since(self.config.spec.first_slot(epoch)) {
             match self.live_validators(&self.config.client.at(position), epoch).await {
@@ -53,11 +54,10 @@ impl ChainClient {
             );
             return None;
         };
-        let condition = match self.config.status.read(|state| state.is_restored) {
-            true => {
-                "Only if all other operators confirm that the key shares have not changed since the backup"
-            }
-            false => "If you are sure that all other clients are stopped",
+        let condition = if self.config.status.read(|state| state.is_restored) {
+            "Only if all other operators confirm that the key shares have not changed since the backup"
+        } else {
+            "If you are sure that all other clients are stopped"
         };
         tracing::error!(
             topic = "ledger", %error, %epoch,

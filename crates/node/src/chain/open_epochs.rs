@@ -52,7 +52,7 @@ pub(super) struct OpenEpochs {
 }
 
 /// The requests that one task makes.
-pub(super) struct Begun {
+pub(super) struct DutyRequests {
     pub(super) epoch: Epoch,
     pub(super) kinds: Vec<DutyKind>,
     /// Whether the epoch was asked for in this slot already.
@@ -61,7 +61,7 @@ pub(super) struct Begun {
 }
 
 /// All that the beacon nodes have told of an epoch so far.
-pub(super) struct Told {
+pub(super) struct KnownDuties {
     pub(super) answers: Vec<Answer>,
     pub(super) unknown: Vec<DutyKind>,
 }
@@ -74,13 +74,13 @@ impl OpenEpochs {
         kinds: &[DutyKind],
         slot: Slot,
         dependent_root: Option<Root>,
-    ) -> Begun {
+    ) -> DutyRequests {
         self.epochs.retain(|open, _| open.0.saturating_add(2) >= epoch.0);
-        let has_moved = |open: &OpenEpoch| match (open.dependent_root, dependent_root) {
+        let is_reorganised = |open: &OpenEpoch| match (open.dependent_root, dependent_root) {
             (Some(before), Some(now)) => before != now,
             _ => false,
         };
-        if self.epochs.get(&epoch).is_some_and(has_moved) {
+        if self.epochs.get(&epoch).is_some_and(is_reorganised) {
             self.epochs.remove(&epoch);
         }
         let is_repeated = self.epochs.get(&epoch).is_some_and(|open| open.last_asked_in == slot);
@@ -101,22 +101,22 @@ impl OpenEpochs {
         };
         let kinds: Vec<DutyKind> = kinds.iter().copied().filter(is_due).collect();
         open.requests.extend(kinds.iter().map(|kind| (*kind, Request::Running)));
-        Begun { epoch, kinds, is_repeated, attempt: open.attempt }
+        DutyRequests { epoch, kinds, is_repeated, attempt: open.attempt }
     }
 
     /// Takes the ends of some requests, each with its answer or without one. Returns `None` if a reorganisation has outdated them.
     pub(super) fn end(
         &mut self,
-        begun: &Begun,
+        begun: &DutyRequests,
         ends: Vec<(DutyKind, Option<Answer>)>,
         slot: Slot,
-    ) -> Option<Told> {
+    ) -> Option<KnownDuties> {
         let open = self.epochs.get_mut(&begun.epoch).filter(|open| open.attempt == begun.attempt)?;
         for (kind, answer) in ends {
             let request = answer.map_or(Request::Failed, |answer| Request::Answered(slot, answer));
             open.requests.insert(kind, request);
         }
-        let mut told = Told { answers: Vec::new(), unknown: Vec::new() };
+        let mut told = KnownDuties { answers: Vec::new(), unknown: Vec::new() };
         for (kind, request) in &open.requests {
             match request {
                 Request::Answered(_, answer) => told.answers.push(answer.clone()),

@@ -123,7 +123,8 @@ impl Pace {
             if ends_epoch || (proposes(next) && !proposes(slot)) {
                 continue;
             }
-            (self.left, self.until_ns) = (EFFORT_A_SLOT, spec.slot_start_ns(next) - margin_ns(spec));
+            self.left = EFFORT_A_SLOT;
+            self.until_ns = spec.slot_start_ns(next) - margin_ns(spec);
             return slot;
         }
     }
@@ -184,24 +185,29 @@ impl Pace {
             let now = config.spec.epoch_of(slot);
             let is_turn = match effort {
                 Effort::Lookup => true,
-                Effort::Block => self.allows(now, now).map(|()| true)?,
+                Effort::Block => {
+                    self.allows(now, now)?;
+                    true
+                }
                 Effort::State(epoch) => {
-                    self.allows(epoch, now).map(|()| config.turn.has(slot, &config.spec))?
+                    self.allows(epoch, now)?;
+                    config.turn.has(slot, &config.spec)
                 }
             };
             if fits && is_turn {
                 self.left -= cost;
                 return Ok(());
             }
-            (slot, fits) = (self.next_slot().await, true);
+            slot = self.next_slot().await;
+            fits = true;
         }
     }
 
     /// Begins a pause if an answer at this time is late.
     fn note_answer(&mut self, now_ns: i64) {
         let config = &self.chain.config;
-        let (slot_ns, now) =
-            (config.spec.slot_duration_ns(), config.spec.epoch_of(config.spec.slot_at_ns(now_ns)));
+        let slot_ns = config.spec.slot_duration_ns();
+        let now = config.spec.epoch_of(config.spec.slot_at_ns(now_ns));
         let tolerated_ns = if config.optional_requests == OptionalRequests::All {
             slot_ns
         } else {

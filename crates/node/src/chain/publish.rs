@@ -39,7 +39,7 @@ impl ChainClient {
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE_AFTER_REFUSAL);
         let mut is_repeated = false;
         loop {
-            let refusals = match self.deliver(duty, &seats, &what, until).await {
+            let refusals = match self.submit_with_retries(duty, &seats, &what, until).await {
                 Ok(()) => Vec::new(),
                 Err(beacon::Error::Rejected { failures, .. }) => failures,
                 Err(error) => {
@@ -47,20 +47,21 @@ impl ChainClient {
                     return report(seats, false).await;
                 }
             };
-            report(self.take_accepted(duty, &seats, &what, &refusals), true).await;
+            let accepted = self.note_accepted(duty, &seats, &what, &refusals);
+            report(accepted, true).await;
             if refusals.is_empty() {
                 return;
             }
             let again_at = Instant::now() + backoff.pause();
             let may_change = |refusal: &&IndexedFailure| !refusal.is_final() && again_at < until;
-            let places: Vec<usize> =
+            let indices: Vec<usize> =
                 refusals.iter().filter(may_change).map(|refusal| refusal.index).collect();
-            let rest = part_of(&what, &places).filter(|_| !places.is_empty());
-            let repeated = if rest.is_some() { places.len() } else { 0 };
+            let rest = if indices.is_empty() { None } else { part_of(&what, &indices) };
+            let repeated = if rest.is_some() { indices.len() } else { 0 };
             log_refusals(duty, &refusals, repeated, is_repeated);
             let Some(rest) = rest else { return };
             what = rest;
-            seats = at_places(&seats, &places);
+            seats = at_indices(&seats, &indices);
             is_repeated = true;
             tokio::time::sleep_until(again_at).await;
         }
@@ -73,13 +74,13 @@ impl ChainClient {
             accepted |= self.publish_exit(seat.key, exit).await;
         }
         if accepted {
-            self.count(duty);
+            self.count_publication(duty);
         }
         accepted
     }
 
     /// Submits until a preferred beacon node has judged the signatures, or until they are useless.
-    async fn deliver(
+    async fn submit_with_retries(
         &self,
         duty: Duty,
         seats: &[Seat],
@@ -107,7 +108,7 @@ impl ChainClient {
     }
 
     /// Counts the signatures that are not refused, and looks for them in blocks from now on. Returns their seats.
-    fn take_accepted(
+    fn note_accepted(
         &self,
         duty: Duty,
         seats: &[Seat],
@@ -115,10 +116,10 @@ impl ChainClient {
         refusals: &[IndexedFailure],
     ) -> Vec<Seat> {
         let refused: Vec<u64> = refusals.iter().map(|refusal| refusal.index as u64).collect();
-        let is_accepted = |(place, _): &(u64, &Seat)| !refused.contains(place);
+        let is_accepted = |(index, _): &(u64, &Seat)| !refused.contains(index);
         let accepted: Vec<Seat> = (0..).zip(seats).filter(is_accepted).map(|(_, seat)| *seat).collect();
         if refused.is_empty() || !accepted.is_empty() {
-            self.count(duty);
+            self.count_publication(duty);
             self.await_inclusion(duty, what, &refused);
         }
         accepted
@@ -173,20 +174,20 @@ impl ChainClient {
         }
     }
 
-    fn count(&self, duty: Duty) {
+    fn count_publication(&self, duty: Duty) {
         self.config.metrics.published(duty, &self.config.spec, self.config.clock.now());
     }
 }
 
-/// The items at these places of a list. `None` for what is no list, or has its own way of being repeated.
-fn part_of(what: &Publication, places: &[usize]) -> Option<Publication> {
+/// The items at these indices of a list. `None` for what is no list, or has its own way of being repeated.
+fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     match what {
-        Publication::Attestations(items) => Some(Publication::Attestations(at_places(items, places))),
-        Publication::Aggregates(items) => Some(Publication::Aggregates(at_places(items, places))),
-        Publication::SyncMessages(items) => Some(Publication::SyncMessages(at_places(items, places))),
-        Publication::Contributions(items) => Some(Publication::Contributions(at_places(items, places))),
+        Publication::Attestations(items) => Some(Publication::Attestations(at_indices(items, indices))),
+        Publication::Aggregates(items) => Some(Publication::Aggregates(at_indices(items, indices))),
+        Publication::SyncMessages(items) => Some(Publication::SyncMessages(at_indices(items, indices))),
+        Publication::Contributions(items) => Some(Publication::Contributions(at_indices(items, indices))),
         Publication::PayloadAttestations(items) => {
-            Some(Publication::PayloadAttestations(at_places(items, places)))
+            Some(Publication::PayloadAttestations(at_indices(items, indices)))
         }
         Publication::Block(_)
         | Publication::Payload(_)
@@ -196,14 +197,15 @@ fn part_of(what: &Publication, places: &[usize]) -> Option<Publication> {
     }
 }
 
-/// A beacon node names the places, so some may lie beyond the list.
-fn at_places<T: Clone>(items: &[T], places: &[usize]) -> Vec<T> {
-    places.iter().filter_map(|place| items.get(*place)).cloned().collect()
+/// A beacon node names the indices, so some may lie beyond the list.
+fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
+    indices.iter().filter_map(|index| items.get(*index)).cloned().collect()
 }
 
 /// Logs refused signatures, of which so many are offered again. Only their first refusal and their last one are worth a line.
 fn log_refusals(duty: Duty, refusals: &[IndexedFailure], repeated: usize, was_repeated: bool) {
-    let (refused, error) = (refusals.len(), refusals.first().map_or("", |refusal| refusal.message.as_str()));
+    let refused = refusals.len();
+    let error = refusals.first().map_or("", |refusal| refusal.message.as_str());
     if repeated < refused {
         tracing::error!(topic = "bcast", %duty, refused, error, "the beacon node refused signatures");
     } else if !was_repeated {

@@ -9,7 +9,7 @@ const HEADS: u8 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Silence {
     announced: Option<Slot>,
-    told: Option<Slot>,
+    polled: Option<Slot>,
     /// How many heads in a row contradict `is_silent`.
     contrary: u8,
     pub(super) is_silent: bool,
@@ -22,13 +22,17 @@ impl Silence {
 
     /// Takes the head of a sync status, and returns whether `is_silent` has changed. A head is judged only when the next one is told,
     /// because its event may be under way.
-    pub(super) fn note_told(&mut self, head: Slot) -> bool {
-        let Some(former) = self.told.replace(head).filter(|former| *former < head) else { return false };
+    pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
+        let Some(former) = self.polled.replace(head) else { return false };
+        if head <= former {
+            return false;
+        }
         let was_missed = self.announced < Some(former);
         self.contrary = if was_missed == self.is_silent { 0 } else { self.contrary + 1 };
         let has_changed = self.contrary == HEADS;
         if has_changed {
-            (self.is_silent, self.contrary) = (was_missed, 0);
+            self.is_silent = was_missed;
+            self.contrary = 0;
         }
         has_changed
     }
@@ -42,7 +46,7 @@ mod tests {
     fn changes(heads: impl IntoIterator<Item = u64>, announced: impl Fn(u64) -> bool) -> Vec<u64> {
         let mut silence = Silence::default();
         let is_change = |head: &u64| {
-            let has_changed = silence.note_told(Slot(*head));
+            let has_changed = silence.note_polled_head(Slot(*head));
             if announced(*head) {
                 silence.note_event(Slot(*head));
             }

@@ -69,7 +69,7 @@ fn named_by(topic: &str, data: &str) -> Result<Vec<ValidatorIndex>, serde_json::
 
 impl ChainClient {
     /// Takes an event with one of [`TOPICS`].
-    pub(super) fn slashing_announced(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
+    pub(super) fn note_slashing_event(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
         let mut named = named_by(topic, data)?;
         let own = self.state.indices.lock();
         named.retain(|index| own.contains_key(index));
@@ -82,21 +82,24 @@ impl ChainClient {
 
     /// Asks for the suspects, and tells the engine which validators are slashed. Returns when the engine has stopped.
     pub(super) async fn watch_slashings(&self, inputs: &mpsc::Sender<Input>) {
-        let tell = async {
+        let report_slashed = async {
             let mut recent = self.state.slashings.recent.subscribe();
-            let mut told = BTreeSet::new();
+            let mut reported: BTreeSet<ValidatorIndex> = BTreeSet::new();
             loop {
                 let slashed = recent.borrow_and_update().clone();
-                let is_news = std::mem::replace(&mut told, slashed.clone()) != slashed;
-                if (is_news && inputs.send(Input::Slashed(slashed)).await.is_err())
-                    || recent.changed().await.is_err()
-                {
+                if slashed != reported {
+                    reported.clone_from(&slashed);
+                    if inputs.send(Input::Slashed(slashed)).await.is_err() {
+                        return;
+                    }
+                }
+                if recent.changed().await.is_err() {
                     return;
                 }
             }
         };
         tokio::select! {
-            () = tell => {}
+            () = report_slashed => {}
             () = self.ask_for_suspects() => {}
         }
     }
@@ -121,7 +124,8 @@ impl ChainClient {
 
     /// The keys of the suspects whose time is not over, and that are not known to be slashed.
     fn suspects(&self) -> Vec<eth::PublicKeyBytes> {
-        let (slot, mut suspects) = (self.current_slot(), self.state.slashings.suspects.lock());
+        let slot = self.current_slot();
+        let mut suspects = self.state.slashings.suspects.lock();
         suspects.retain(|_, until| slot <= *until);
         let own = self.state.indices.lock();
         let open = suspects.keys().filter(|index| !self.state.progress.is_slashed(**index));

@@ -124,7 +124,8 @@ impl Sent {
     /// What the endpoint has to be sent now.
     fn due(&mut self, wanted: &Wanted, spec: &Spec) -> BTreeMap<Batch, Vec<Subscription>> {
         let connections = wanted.connections(self.position);
-        if std::mem::replace(&mut self.connections, connections) != connections {
+        if self.connections != connections {
+            self.connections = connections;
             self.accepted.clear();
             self.failed.clear();
         }
@@ -153,7 +154,8 @@ impl Sent {
     /// Takes the number of the endpoint's recoveries from failures. After a new recovery the endpoint may have restarted, so all
     /// subscriptions are due again.
     fn note_recoveries(&mut self, recoveries: u64) {
-        if std::mem::replace(&mut self.recoveries, recoveries) != recoveries {
+        if self.recoveries != recoveries {
+            self.recoveries = recoveries;
             self.accepted.clear();
         }
     }
@@ -161,7 +163,8 @@ impl Sent {
     /// Called once a slot. Marks for sending the subscriptions that have failed, and those of validators that propose soon. Sync
     /// committee members are due in each epoch, because the restart of an endpoint whose events are not read may go unnoticed.
     fn renew(&mut self, wanted: &Wanted, now: Slot, spec: &Spec) {
-        let is_new_epoch = spec.epoch_of(std::mem::replace(&mut self.slot, now)) != spec.epoch_of(now);
+        let is_new_epoch = spec.epoch_of(self.slot) != spec.epoch_of(now);
+        self.slot = now;
         let soon = wanted.proposers.range(Slot(now.0 + 1)..=Slot(now.0 + PROPOSAL_SLOTS_AHEAD));
         let proposers: BTreeSet<ValidatorIndex> = soon.map(|(_, validator)| *validator).collect();
         let is_due = |each: &Subscription| match each {
@@ -176,24 +179,30 @@ impl Sent {
 impl ChainClient {
     /// Subscribes the committees of these validators, so that the beacon nodes have attestations to aggregate.
     pub(crate) fn subscribe_aggregators(&self, aggregators: &[AttesterDuty]) {
-        self.want(|wanted| wanted.subscriptions.extend(aggregators.iter().map(|duty| attester(duty, true))));
+        self.update_wanted(|wanted| {
+            wanted.subscriptions.extend(aggregators.iter().map(|duty| attester(duty, true)))
+        });
     }
 
     /// Subscribes the attesters of an epoch.
     pub(super) fn subscribe_attesters(&self, epoch: Epoch, duties: &[AttesterDuty]) {
-        self.want(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
+        self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }
 
     /// Has these validators subscribed again just before they propose.
     pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
-        self.want(|wanted| wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator))));
+        self.update_wanted(|wanted| {
+            wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator)))
+        });
     }
 
     /// Subscribes the cluster's members of an epoch's sync committee.
     pub(super) fn subscribe_sync_members(&self, epoch: Epoch, members: &[SyncDuty]) {
         let indices = self.known_indices();
         let own = members.iter().filter(|member| indices.contains_key(&member.validator_index));
-        self.want(|wanted| wanted.set_sync_members(next_period(epoch, &self.config.spec), own.cloned()));
+        self.update_wanted(|wanted| {
+            wanted.set_sync_members(next_period(epoch, &self.config.spec), own.cloned())
+        });
     }
 
     /// Subscribes the cluster's members of the next sync committee period, if that period begins soon after the epoch. After a failure,
@@ -211,7 +220,7 @@ impl ChainClient {
         }
     }
 
-    fn want(&self, change: impl FnOnce(&mut Wanted)) {
+    fn update_wanted(&self, change: impl FnOnce(&mut Wanted)) {
         self.state.subscriptions.send_modify(change);
     }
 
@@ -222,7 +231,8 @@ impl ChainClient {
     }
 
     async fn keep_subscribed_at(&self, position: usize, endpoint: String) {
-        let (spec, clock) = (&self.config.spec, &self.config.clock);
+        let spec = &self.config.spec;
+        let clock = &self.config.clock;
         let mut wanted = self.state.subscriptions.subscribe();
         let mut sent = Sent { position, slot: self.current_slot(), ..Sent::default() };
         loop {

@@ -37,9 +37,12 @@ struct Due {
 impl ChainClient {
     /// Follows the validators until the task is aborted.
     pub(crate) async fn watch_validators(self, lock: Arc<Lock>) {
-        let (status, slot) = (&self.config.status, Duration::from_millis(self.config.spec.slot_duration_ms));
+        let status = &self.config.status;
+        let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         let mut facts = Facts::new((*self.config.spec).clone(), BTreeMap::new(), unix_now());
-        let (mut due, mut log, mut is_known) = (Due::default(), Log::default(), false);
+        let mut due = Due::default();
+        let mut log = Log::default();
+        let mut is_known = false;
         let mut pace = Pace::new(self.clone()).with_longest_pause(LONGEST_PAUSE);
         let mut answers = self.state.validator_query.answers();
         answers.mark_changed();
@@ -52,14 +55,14 @@ impl ChainClient {
                 self.read_queues(&lock, &mut facts, &mut due, &mut pace).await;
                 is_known = true;
             }
-            log.exits(status.read(|state| state.exits.all()), lock.definition.threshold);
+            log.report_exits(status.read(|state| state.exits.all()), lock.definition.threshold);
             if !is_known {
                 continue;
             }
             // An epoch that the chain has fixed, or another fee recipient, comes without a new answer.
             let latest = self.summaries(&lock, &facts);
             if latest != *status.read(|state| Arc::clone(&state.validators)) {
-                log.stages(&latest);
+                log.report_stages(&latest);
                 status.update(|state| {
                     state.exits.forget(|key| log.stages.get(key).is_some_and(|stage| *stage > Stage::Active));
                     state.validators = Arc::new(latest);
@@ -73,7 +76,9 @@ impl ChainClient {
     }
 
     async fn read_queues(&self, lock: &Lock, facts: &mut Facts, due: &mut Due, pace: &mut Pace) {
-        let (client, epoch, summaries) = (&self.config.client, facts.epoch(), self.summaries(lock, facts));
+        let client = &self.config.client;
+        let epoch = facts.epoch();
+        let summaries = self.summaries(lock, facts);
         let is_waiting = |summary: &ValidatorSummary| summary.stage <= Stage::Queued || summary.queued > 0;
         let needs_deposits = epoch >= due.deposits && summaries.iter().any(is_waiting);
         let leaving = summaries
@@ -131,7 +136,7 @@ impl Log {
         changes
     }
 
-    fn stages(&mut self, summaries: &[ValidatorSummary]) {
+    fn report_stages(&mut self, summaries: &[ValidatorSummary]) {
         for ((stage, is_consolidated), changed) in self.changes(summaries) {
             let name = |summary: &&ValidatorSummary| {
                 summary.index.map_or_else(|| summary.key.to_string(), |index| index.to_string())
@@ -146,13 +151,13 @@ impl Log {
                 next = next.map(|next| next.stage.name()),
                 expected = next.and_then(|next| next.time).map(utc_time),
                 "{}",
-                sentence(stage, is_consolidated)
+                describe_stage(stage, is_consolidated)
             );
         }
     }
 
     /// Says who has signed exits, in one line for all validators with the same signers.
-    fn exits(&mut self, open: BTreeMap<GroupKey, OpenExit>, threshold: u64) {
+    fn report_exits(&mut self, open: BTreeMap<GroupKey, OpenExit>, threshold: u64) {
         let mut changes: BTreeMap<&OpenExit, Vec<&GroupKey>> = BTreeMap::new();
         for (key, exit) in open.iter().filter(|(_, exit)| !exit.signers.is_empty()) {
             if self.exits.get(key).is_none_or(|told| told.signers != exit.signers) {
@@ -160,7 +165,9 @@ impl Log {
             }
         }
         for (exit, keys) in changes {
-            let (validators, first, signed_by) = (keys.len(), keys[0].to_string(), exit.signers_text());
+            let validators = keys.len();
+            let first = keys[0].to_string();
+            let signed_by = exit.signers_text();
             if exit.is_split(threshold) {
                 tracing::warn!(
                     topic = "exit",
@@ -185,7 +192,7 @@ impl Log {
     }
 }
 
-fn sentence(stage: Stage, is_consolidated: bool) -> &'static str {
+fn describe_stage(stage: Stage, is_consolidated: bool) -> &'static str {
     match stage {
         Stage::Unknown => "the stage of validators is unknown",
         Stage::Unpaid => "validators have no deposit yet; `phalanx deposit check` says what to pay",

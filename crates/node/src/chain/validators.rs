@@ -83,7 +83,11 @@ impl ChainClient {
             _ => return Some(known),
         };
         let is_answered = tokio::time::timeout(wait, answers.changed()).await.is_ok() && *answers.borrow();
-        Some(self.known_indices()).filter(|known| is_answered || !known.is_empty())
+        let known = self.known_indices();
+        if known.is_empty() && !is_answered {
+            return None;
+        }
+        Some(known)
     }
 
     /// The cluster's validators that are on the chain and have not exited. `None` if no beacon node has told.
@@ -91,13 +95,13 @@ impl ChainClient {
         if self.state.indices.lock().is_empty() {
             self.indices().await?;
         }
-        let is_meant = |status: ValidatorStatus| {
+        let is_pending_or_active = |status: ValidatorStatus| {
             status.is_active()
                 || matches!(status, ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued)
         };
         let listed = self.state.validator_query.listed.lock();
-        let meant = listed.iter().filter(|validator| is_meant(validator.status));
-        Some(meant.map(|validator| GroupKey(validator.pubkey)).collect())
+        let validators = listed.iter().filter(|validator| is_pending_or_active(validator.status));
+        Some(validators.map(|validator| GroupKey(validator.pubkey)).collect())
     }
 
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {

@@ -34,8 +34,11 @@ impl ChainClient {
     pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
         let mut known = self.state.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {
-            let former = known.remove(&key).into_iter().flat_map(|earlier| earlier.former_recipients);
-            former.for_each(|(address, last)| recipients.honour(address, last));
+            if let Some(earlier) = known.remove(&key) {
+                for (address, last) in earlier.former_recipients {
+                    recipients.honour(address, last);
+                }
+            }
             known.insert(key, recipients);
         }
     }
@@ -88,7 +91,8 @@ impl FeeCheck {
 
     /// What this node knows of the proposal without the chain.
     fn unchecked(&self, slot: Slot) -> Fee {
-        let (spec, status) = (&self.chain.config.spec, &self.chain.config.status);
+        let spec = &self.chain.config.spec;
+        let status = &self.chain.config.status;
         let builders = self.chain.config.builders.list();
         let (leader, own_block_gwei) =
             status.journal.proposal(slot, |bid| builders.worth_gwei(bid, spec, slot));
@@ -155,7 +159,8 @@ impl FeeCheck {
 
     /// The addresses that the validator's block of this slot may pay.
     fn recipients(&self, validator: ValidatorIndex, slot: Slot) -> Option<Vec<Address>> {
-        let (config, state) = (&self.chain.config, &self.chain.state);
+        let config = &self.chain.config;
+        let state = &self.chain.state;
         let key = *state.indices.lock().get(&validator)?;
         let changed = state
             .changed_fees
@@ -187,7 +192,9 @@ impl FeeCheck {
     }
 
     async fn report(&self, block: Root, fee: Fee) {
-        let (slot, outcome, text) = (fee.slot, fee.outcome.name(), fee.text());
+        let slot = fee.slot;
+        let outcome = fee.outcome.name();
+        let text = fee.text();
         match fee.outcome {
             FeeOutcome::Paid => {
                 tracing::debug!(topic = "tracker", slot, text, "the block has paid the fee recipient")

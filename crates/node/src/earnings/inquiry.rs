@@ -56,10 +56,12 @@ impl Inquiry<'_> {
         validators: &Validators,
         committee: &mut SyncCommittee,
     ) -> Result<Option<Untold>, Untold> {
-        let (epoch, source) = (payments.epoch, self.source);
+        let epoch = payments.epoch;
+        let source = self.source;
         let anchor = self.anchor(epoch).await?;
         if anchor != payments.anchor {
-            let (blocks, proposers) = (self.blocks(epoch, anchor).await?, payments.proposers.take());
+            let blocks = self.blocks(epoch, anchor).await?;
+            let proposers = payments.proposers.take();
             *payments = Payments { epoch, anchor, blocks, proposers, ..Payments::default() };
         }
         let mut refusals = Vec::new();
@@ -69,14 +71,17 @@ impl Inquiry<'_> {
             let answer = self.ask(Effort::State(epoch), source.proposers(epoch)).await;
             let mut proposers = told(answer, &mut of_proposers).unwrap_or_default();
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
-            payments.proposers = (!proposers.is_empty()).then_some(proposers);
+            payments.proposers = if proposers.is_empty() { None } else { Some(proposers) };
         }
         let committee = told(self.sync_committee(epoch, committee).await, &mut refusals);
-        if let Some(all) = committee.filter(|_| payments.sync_members.is_none()) {
+        if let Some(all) = committee
+            && payments.sync_members.is_none()
+        {
             let members: BTreeSet<_> = all.iter().copied().filter(|it| validators.contains_key(it)).collect();
             payments.sync_members = Some(members.into_iter().collect());
         }
-        let (committee, mut seat_gwei) = (committee.unwrap_or_default(), None);
+        let committee = committee.unwrap_or_default();
+        let mut seat_gwei = None;
         // Beacon nodes keep only the states of their last blocks at hand, so the oldest come first.
         let missed = payments.missed_blocks(validators);
         let samples: BTreeSet<Slot> =
@@ -99,7 +104,8 @@ impl Inquiry<'_> {
             }
         }
         if payments.attestations.is_none() {
-            let (attested, attesters) = (Epoch(epoch.0.saturating_sub(1)), attesters(validators, epoch));
+            let attested = Epoch(epoch.0.saturating_sub(1));
+            let attesters = attesters(validators, epoch);
             let rewards =
                 self.ask(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
             // Only this answer does not name its block.
@@ -143,8 +149,9 @@ impl Inquiry<'_> {
     async fn blocks(&mut self, epoch: Epoch, anchor: Root) -> Result<BTreeMap<Slot, PaidBlock>, Untold> {
         // The chain begins with a block that nobody proposes.
         let first = self.spec.first_slot(epoch).max(Slot(1));
-        let (mut blocks, mut root, mut after) =
-            (BTreeMap::new(), anchor, self.spec.first_slot(Epoch(epoch.0 + 1)));
+        let mut blocks = BTreeMap::new();
+        let mut root = anchor;
+        let mut after = self.spec.first_slot(Epoch(epoch.0 + 1));
         while after > first {
             let block = self.ask(Effort::Lookup, self.source.block(root)).await?;
             let block = block.filter(|block| block.slot < after).ok_or(Untold::Blocks(epoch))?;
@@ -154,7 +161,8 @@ impl Inquiry<'_> {
                     PaidBlock { root, proposer: block.proposer_index, ..PaidBlock::default() },
                 );
             }
-            (root, after) = (block.parent_root, block.slot);
+            root = block.parent_root;
+            after = block.slot;
         }
         Ok(blocks)
     }

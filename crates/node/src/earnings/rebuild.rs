@@ -21,7 +21,7 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
     let path = config.data.path(names::EARNINGS);
-    (is_untrusted && path.exists()).then_some(path)
+    if is_untrusted && path.exists() { Some(path) } else { None }
 }
 
 /// Returns when the node may use the history. If it cannot be rebuilt, that is never.
@@ -60,7 +60,7 @@ pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
     // SQLite writes to the file when it undoes an interrupted change.
     let files = earnings::files(path);
     confinement::confine_if_supported(|path| {
-        files.iter().any(|file| file == path).then_some(confinement::Right::Write)
+        if files.iter().any(|file| file == path) { Some(confinement::Right::Write) } else { None }
     })?;
     earnings::export_rows(path, io::BufWriter::new(io::stdout().lock()))
 }

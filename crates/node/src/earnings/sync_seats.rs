@@ -20,7 +20,7 @@ impl NetSeats {
         for (member, has_signed) in committee.iter().zip(bits) {
             seats.entry(*member).and_modify(|net| *net += if *has_signed { 1 } else { -1 });
         }
-        (bits.len() == committee.len()).then_some(NetSeats(seats))
+        if bits.len() == committee.len() { Some(NetSeats(seats)) } else { None }
     }
 
     /// The rewards in Gwei, if a seat is worth so much.

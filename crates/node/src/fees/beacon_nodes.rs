@@ -23,35 +23,40 @@ const REMINDER_PERCENT: i64 = 58;
 const PAUSES_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
 /// The right to send fee recipients to one endpoint, until it is dropped.
-struct Turn {
+struct EndpointClaim {
     chain: ChainClient,
     position: usize,
 }
 
-impl Drop for Turn {
+impl Drop for EndpointClaim {
     fn drop(&mut self) {
         self.chain.state.sending_fee_recipients.lock().remove(&self.position);
     }
 }
 
-impl Turn {
+impl EndpointClaim {
     /// Sends the fee recipients until the beacon node has acknowledged them.
-    async fn insist(self) {
-        for pause_s in PAUSES_S.map(Some).into_iter().chain([None]) {
-            let (Err(problem), Some(pause_s)) = (self.send().await, pause_s) else { return };
+    async fn send_with_retries(self) {
+        for pause_s in PAUSES_S {
+            let Err(problem) = self.send().await else { return };
             tokio::time::sleep(problem.pause(Duration::from_secs(pause_s), Duration::MAX)).await;
         }
+        let _ = self.send().await;
     }
 
     /// Sends the fee recipients and the next proposals' preferences once.
     async fn send(&self) -> Result<(), Problem> {
-        let (chain, position) = (&self.chain, self.position);
-        let (client, preparations) = (chain.config.client.at(position), chain.preparations());
+        let chain = &self.chain;
+        let position = self.position;
+        let client = chain.config.client.at(position);
+        let preparations = chain.preparations();
         let mut answers = Vec::new();
-        match preparations.is_empty() {
-            true => {}
-            false if chain.is_gloas() => client.prepare_beacon_proposer_since_gloas(&preparations).await,
-            false => answers = client.prepare_beacon_proposer(&preparations).await,
+        if !preparations.is_empty() {
+            if chain.is_gloas() {
+                client.prepare_beacon_proposer_since_gloas(&preparations).await;
+            } else {
+                answers = client.prepare_beacon_proposer(&preparations).await;
+            }
         }
         let preferences = chain.preferences_of_next_slots();
         if !preferences.is_empty() {
@@ -59,8 +64,11 @@ impl Turn {
         }
         let failure = answers.into_iter().find_map(|(endpoint, answer)| Some((endpoint, answer.err()?)));
         let mut lacking = chain.state.lacking_fee_recipients.lock();
-        lacking.remove(&position);
-        lacking.extend(failure.as_ref().map(|_| position));
+        if failure.is_some() {
+            lacking.insert(position);
+        } else {
+            lacking.remove(&position);
+        }
         chain.config.metrics.unacknowledged_fees(lacking.len());
         let status = &chain.config.status;
         status.note_lapse(
@@ -70,9 +78,8 @@ impl Turn {
         if chain.is_gloas() {
             status.note_lapse(Lapse::Registrations, None);
         }
-        if let (true, Some((endpoint, problem))) =
-            (client.should_warn(position, "fees", failure.is_some()), &failure)
-        {
+        let should_warn = client.should_warn(position, "fees", failure.is_some());
+        if should_warn && let Some((endpoint, problem)) = &failure {
             tracing::warn!(
                 topic = "sched", endpoint, %problem,
                 "this beacon node has not acknowledged the fee recipients: the fees of a block that it builds would be lost"
@@ -89,18 +96,23 @@ impl ChainClient {
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
-    /// A turn for each endpoint to which nothing is being sent, so that a slow one delays no other.
-    fn turns(&self) -> Vec<Turn> {
+    /// A claim for each endpoint to which nothing is being sent, so that a slow one delays no other.
+    fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
         let mut sending = self.state.sending_fee_recipients.lock();
-        let free = self.config.client.positions().into_iter().filter(|position| sending.insert(*position));
-        free.map(|position| Turn { chain: self.clone(), position }).collect()
+        let mut claims = Vec::new();
+        for position in self.config.client.positions() {
+            if sending.insert(position) {
+                claims.push(EndpointClaim { chain: self.clone(), position });
+            }
+        }
+        claims
     }
 
     /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
     /// pay its fees to the zero address.
     pub(crate) async fn send_fee_recipients(&self) {
         if !self.preparations().is_empty() {
-            join_all(self.turns().into_iter().map(Turn::insist)).await;
+            join_all(self.claim_free_endpoints().into_iter().map(EndpointClaim::send_with_retries)).await;
         }
     }
 
@@ -120,17 +132,19 @@ impl ChainClient {
     /// Sends the fee recipients and the next proposals' preferences again, because a restarted beacon node has forgotten them. An idle
     /// spare is reminded only before a proposal.
     pub(crate) fn remind_of_fee_recipients(&self) {
-        let is_due = |turn: &Turn| !self.config.client.is_idle(turn.position) || self.proposes_soon();
-        for turn in self.turns().into_iter().filter(is_due) {
+        let is_due =
+            |claim: &EndpointClaim| !self.config.client.is_idle(claim.position) || self.proposes_soon();
+        for claim in self.claim_free_endpoints().into_iter().filter(is_due) {
             tokio::spawn(async move {
                 // The next slot brings another attempt.
-                let _ = turn.send().await;
+                let _ = claim.send().await;
             });
         }
     }
 
     pub(crate) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
-        let (next, preferred) = (self.next_slots(), self.config.preferences.preferred());
+        let next = self.next_slots();
+        let preferred = self.config.preferences.preferred();
         (next.start().0..=next.end().0).filter_map(|slot| preferred.latest(Slot(slot))).collect()
     }
 

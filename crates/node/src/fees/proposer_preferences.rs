@@ -28,7 +28,8 @@ impl ChainClient {
         seats: &[Seat],
         complete: &[SignedProposerPreferences],
     ) -> Result<(), beacon::Error> {
-        let (preferences, now) = (self.config.preferences.clone(), self.current_slot());
+        let preferences = self.config.preferences.clone();
+        let now = self.current_slot();
         let complete = seats.iter().map(|seat| seat.key).zip(complete.iter().copied()).collect();
         let first = tokio::task::spawn_blocking(move || preferences.publish(complete, now)).await;
         // The task is cancelled only when the process ends.
@@ -71,9 +72,10 @@ impl ChainClient {
             };
             let preferred = self.config.preferences.preferred();
             let cannot_wait = now.0 >= since.0 + PATIENCE_SLOTS || proposer.slot.0 == now.0 + 1;
-            let unpublished = match cannot_wait && preferred.gives_way(&wanted) {
-                true => ProposerPreferences { target_gas_limit: registered, ..wanted },
-                false => wanted,
+            let unpublished = if cannot_wait && preferred.gives_way(&wanted) {
+                ProposerPreferences { target_gas_limit: registered, ..wanted }
+            } else {
+                wanted
             };
             Some(preferred.published_for(&wanted).unwrap_or(unpublished))
         };
@@ -100,7 +102,8 @@ impl ChainClient {
         if set.duty.kind != DutyKind::ProposerPreferences {
             return;
         }
-        let (spec, now) = (&self.config.spec, self.current_slot());
+        let spec = &self.config.spec;
+        let now = self.current_slot();
         let mut preferred = self.config.preferences.preferred();
         preferred.forget_before(Slot(now.0.saturating_sub(1)));
         for partial in set.partials.values() {
@@ -144,8 +147,8 @@ impl ChainClient {
         let indices = self.state.indices.lock();
         let key = *indices.get(&signed.validator_index)?;
         drop(indices);
-        Some(self.gas_limits(&key, signed.proposal_slot).wanted)
-            .filter(|wanted| *wanted != signed.target_gas_limit)
+        let wanted = self.gas_limits(&key, signed.proposal_slot).wanted;
+        if wanted == signed.target_gas_limit { None } else { Some(wanted) }
     }
 
     pub(crate) fn gas_limits(&self, key: &GroupKey, slot: Slot) -> GasLimits {
@@ -158,7 +161,7 @@ impl ChainClient {
     pub(crate) async fn watch_gas_limit_schedule(self) {
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
-        report(&spec.gas_limit_schedule);
+        log_schedule(&spec.gas_limit_schedule);
         loop {
             tokio::time::sleep(epoch).await;
             if let Ok(reported) = self.config.client.spec().await {
@@ -172,13 +175,13 @@ impl ChainClient {
     pub(crate) fn follow_schedule(&self, reported: GasLimitSchedule) {
         let mut known = self.config.preferences.schedule();
         if !reported.0.is_empty() && reported != *known {
-            report(&reported);
+            log_schedule(&reported);
             *known = reported;
         }
     }
 }
 
-fn report(schedule: &GasLimitSchedule) {
+fn log_schedule(schedule: &GasLimitSchedule) {
     let absurd = schedule.0.iter().find(|(_, limit)| !PLAUSIBLE_GAS_LIMITS.contains(limit));
     if let Some((epoch, gas_limit)) = absurd {
         tracing::warn!(

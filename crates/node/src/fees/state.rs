@@ -65,7 +65,7 @@ impl FeeState {
             preferences,
             honoured: Vec::new(),
         };
-        let changed = state.new_in_file(store::clock::unix_now());
+        let changed = state.read_new_registrations(store::clock::unix_now());
         // No signature covers the stored entries, so they count only beside a registration.
         state.validators = former::read(&state.former_file);
         state.validators.retain(|key, _| changed.contains_key(key));
@@ -91,13 +91,18 @@ impl FeeState {
     /// earlier or later than this node. Returns whether the engine needs the new list of validators.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
-            let (address, epoch) =
-                (published.message.fee_recipient, spec.epoch_of(published.message.proposal_slot));
+            let address = published.message.fee_recipient;
+            let epoch = spec.epoch_of(published.message.proposal_slot);
             let validator = self.validators.get(key).or(self.in_lock.get(key))?;
-            (!validator.recipients_in(epoch).contains(&address)).then_some((*key, address, epoch))
+            if validator.recipients_in(epoch).contains(&address) {
+                return None;
+            }
+            Some((*key, address, epoch))
         };
         let honoured: Vec<_> = self.preferences.preferred().all().filter_map(refused).collect();
-        std::mem::replace(&mut self.honoured, honoured) != self.honoured
+        let has_changed = honoured != self.honoured;
+        self.honoured = honoured;
+        has_changed
     }
 
     /// The registrations that hold in place of the lock's.
@@ -107,7 +112,7 @@ impl FeeState {
 
     /// Takes what the operator has added to the file and what has become due there, and returns it.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
-        let changed = self.new_in_file(now.unix_s);
+        let changed = self.read_new_registrations(now.unix_s);
         self.apply(&changed, now.epoch);
         changed.into_values().collect()
     }
@@ -124,7 +129,7 @@ impl FeeState {
     ) -> Effective {
         // Nodes take a lock with more validators one after the other.
         sent.retain(|one| self.in_lock.contains_key(&GroupKey(one.message.pubkey)));
-        let mut effective = self.newer(sent, now.unix_s + CLOCK_TOLERANCE_S);
+        let mut effective = self.verify_newer_registrations(sent, now.unix_s + CLOCK_TOLERANCE_S);
         let taken: Vec<_> = effective.changed.values().copied().collect();
         effective.changed.retain(|_, one| one.message.timestamp <= now.unix_s);
         self.apply(&effective.changed, now.epoch);
@@ -140,18 +145,20 @@ impl FeeState {
     }
 
     /// A file that cannot be used changes nothing.
-    fn new_in_file(&mut self, now_s: u64) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
+    fn read_new_registrations(&mut self, now_s: u64) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         let found =
             fs::metadata(&self.overrides_file).and_then(|file| Ok((file.modified()?, file.len()))).ok();
         let is_due = self.next_due.is_some_and(|due| due <= now_s);
-        if std::mem::replace(&mut self.read_at, found) == found && !is_due {
+        if self.read_at == found && !is_due {
             return BTreeMap::new();
         }
+        self.read_at = found;
         let read = fees::read(&self.overrides_file);
-        let read = read.inspect_err(
-            |error| tracing::error!(topic = "lock", %error, "the changed fee recipients do not count"),
-        );
-        let Effective { changed, early, problems } = self.newer(read.unwrap_or_default(), now_s);
+        if let Err(error) = &read {
+            tracing::error!(topic = "lock", %error, "the changed fee recipients do not count");
+        }
+        let Effective { changed, early, problems } =
+            self.verify_newer_registrations(read.unwrap_or_default(), now_s);
         self.next_due = early.iter().map(|one| one.message.timestamp).min();
         let file = self.overrides_file.display();
         if let Some(far) = early.iter().find(|one| one.message.timestamp > now_s + CLOCK_TOLERANCE_S) {
@@ -166,7 +173,11 @@ impl FeeState {
         changed
     }
 
-    fn newer(&self, mut registrations: Vec<SignedValidatorRegistration>, time: u64) -> Effective {
+    fn verify_newer_registrations(
+        &self,
+        mut registrations: Vec<SignedValidatorRegistration>,
+        time: u64,
+    ) -> Effective {
         registrations.retain(|one| {
             let known = self.registrations.changed_of(&GroupKey(one.message.pubkey));
             known.is_none_or(|known| known.message.timestamp < one.message.timestamp)
@@ -186,10 +197,10 @@ impl FeeState {
             validator.change_to(registration.message.fee_recipient, epoch);
         }
         self.registrations.change(changed);
-        self.store();
+        self.store_former_recipients();
     }
 
-    fn store(&self) {
+    fn store_former_recipients(&self) {
         let json = former::to_json(&self.validators);
         if let Err(error) = directory::replace_file(&self.former_file, &json, 0o644) {
             tracing::warn!(topic = "lock", %error, "cannot store the former fee recipients");

@@ -20,14 +20,18 @@ impl Runtime {
         let now = clock.now();
         status.journal.happened(&input, spec.slot_at_ns(now.0), spec);
         status.update(|state| state.note_input(&input, engine, now, spec));
-        if let (Some(own_signing), Input::Resolved(duties)) = (&self.parts.own_signing, &input) {
-            own_signing.resolved(duties);
+        if let Some(own_signing) = &self.parts.own_signing
+            && let Input::Resolved(duties) = &input
+        {
+            own_signing.set_duties(duties);
         }
         let from = if let Input::WatermarkReply { from, .. } = input { Some(from) } else { None };
         self.step_from(from, input);
         let head = self.followed.take();
         let Components { chain, engine, .. } = &self.parts;
-        if let Some(published) = head.and_then(|head| chain.proposal_in(&head, || engine.open_duties())) {
+        if let Some(head) = head
+            && let Some(published) = chain.proposal_in(&head, || engine.open_duties())
+        {
             self.on_job_result(published);
         }
         if are_validators_known {
@@ -43,9 +47,14 @@ impl Runtime {
     fn delete_published_exits(&self, input: &Input) {
         let Input::Published { duty, seats, .. } = input else { return };
         if duty.kind == DutyKind::Exit {
-            let (exits, epoch) = (self.parts.exits.clone(), self.parts.spec.epoch_of(duty.slot));
+            let exits = self.parts.exits.clone();
+            let epoch = self.parts.spec.epoch_of(duty.slot);
             let keys: Vec<_> = seats.iter().map(|seat| seat.key).collect();
-            self.tasks.spawn_blocking(move || keys.iter().for_each(|key| exits.delete(key, epoch)));
+            self.tasks.spawn_blocking(move || {
+                for key in &keys {
+                    exits.delete(key, epoch);
+                }
+            });
         }
     }
 
@@ -96,11 +105,11 @@ impl Runtime {
             net::Event::Connected(peer) => {
                 self.leaving_peers.remove(&peer);
                 self.parts.fee_news.push(peer, PeerNews::Connected);
-                self.count_peers();
+                self.note_connected_peers();
                 self.step(Input::Connected(peer));
             }
             net::Event::Disconnected(peer) => {
-                self.count_peers();
+                self.note_connected_peers();
                 self.step(Input::Disconnected(peer));
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
@@ -133,7 +142,7 @@ impl Runtime {
         }
     }
 
-    fn count_peers(&self) {
+    fn note_connected_peers(&self) {
         let connected = self.parts.host.connected();
         self.parts.status.journal.set_connected(&connected);
         self.parts.status.update(|state| state.set_connected(connected, self.parts.clock.now()));

@@ -48,7 +48,8 @@ impl Runtime {
 
     /// Asks a peer which signatures of this node it has seen. After a failure the engine asks again.
     pub(super) fn query_watermarks(&self, to: qbft::PeerIndex, query: duty::WatermarkQuery) {
-        let (host, results) = (self.parts.host.clone(), self.result_sender.clone());
+        let host = self.parts.host.clone();
+        let results = self.result_sender.clone();
         self.tasks.spawn(async move {
             let input = match host.query_watermarks(to, &query).await {
                 Ok(reply) => Input::WatermarkReply { from: to, reply },

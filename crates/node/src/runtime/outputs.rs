@@ -31,7 +31,9 @@ impl Runtime {
             Output::RankBeaconNodes(ranking) => self.parts.chain.rank(&ranking),
             Output::FollowHead { source, head } => {
                 self.parts.chain.follow_head(source, head);
-                self.parts.own_signing.iter().for_each(|own_signing| own_signing.saw(&head));
+                if let Some(own_signing) = &self.parts.own_signing {
+                    own_signing.note_head(&head);
+                }
                 self.followed = Some(head);
             }
             Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
@@ -60,7 +62,8 @@ impl Runtime {
             }
             Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
             Output::Publish { duty, seats, what } => {
-                let (until, inputs) = (self.expiry(duty), self.result_sender.clone());
+                let until = self.expiry(duty);
+                let inputs = self.result_sender.clone();
                 self.tasks.spawn(self.parts.chain.clone().publish(duty, seats, what, until, inputs));
             }
             Output::Send { to, duty, draft, values, sends_value } => {
@@ -105,7 +108,7 @@ impl Runtime {
                 let notice = notices::since_start(notice, self.began, &self.parts.spec);
                 let slots = &self.parts.chain.state.without_preferences;
                 let notice = notices::without_preferences(notice, |slot| slots.lock().contains(&slot));
-                self.report(&notices::at_switch(notice, self.parts.new_shares_begin));
+                self.report_notice(&notices::at_switch(notice, self.parts.new_shares_begin));
             }
         }
     }
@@ -128,7 +131,7 @@ impl Runtime {
     fn send_consensus(&mut self, to: To, message: ConsensusMessage, sends_value: bool) {
         self.parts.host.send_consensus(recipients(to), &message, sends_value, self.expiry(message.duty));
         if to == To::All {
-            self.own.push_back(message);
+            self.own_messages.push_back(message);
         }
     }
 
@@ -141,7 +144,9 @@ impl Runtime {
     fn send_partials(&self, to: To, set: &PartialSet) {
         if set.duty.kind == DutyKind::Exit && to == To::All {
             self.parts.status.update(|state| state.exits.note_own(set.partials.keys().copied()));
-            let (exits, data, set) = (self.parts.exits.clone(), self.parts.data.clone(), set.clone());
+            let exits = self.parts.exits.clone();
+            let data = self.parts.data.clone();
+            let set = set.clone();
             self.tasks.spawn_blocking(move || {
                 exits.store(&set);
                 crate::exit_record::note_sent(&data, &set);
@@ -156,7 +161,7 @@ impl Runtime {
     }
 
     /// Logs and counts what the engine noticed.
-    fn report(&mut self, notice: &Notice) {
+    fn report_notice(&mut self, notice: &Notice) {
         let now = self.parts.clock.now();
         self.parts.metrics.count(notice, now, &self.parts.spec);
         let spec = &self.parts.spec;
@@ -175,10 +180,8 @@ impl Runtime {
                     signer.attested_in = signer.attested_in.max(epoch)
                 });
             }
-            Notice::BeaconNodes(overview) => self.parts.chain.reviewed(overview),
-            Notice::BeaconNode { source, condition } => {
-                self.parts.chain.condition_changed(*source, *condition)
-            }
+            Notice::BeaconNodes(overview) => self.parts.chain.note_overview(overview),
+            Notice::BeaconNode { source, condition } => self.parts.chain.note_condition(*source, *condition),
             _ => {}
         }
         let host = &self.parts.host;

@@ -18,9 +18,10 @@ pub(super) struct Common {
 
 impl Runtime {
     pub(super) fn exchange_priorities(&self, slot: Slot, patience_ns: i64) {
-        let (host, results) = (self.parts.host.clone(), self.input_sender());
-        let (patience, minimum) =
-            (Duration::from_nanos(patience_ns.unsigned_abs()), self.parts.engine.threshold());
+        let host = self.parts.host.clone();
+        let results = self.input_sender();
+        let patience = Duration::from_nanos(patience_ns.unsigned_abs());
+        let minimum = self.parts.engine.threshold();
         self.tasks.spawn(async move {
             if let Some(value) = host.common_priorities(slot, minimum, patience).await {
                 // The runtime may have stopped.
@@ -40,7 +41,9 @@ impl Runtime {
             return;
         }
         self.common = Some(agreed);
-        let (version, protocols, proposals) = (texts(VERSIONS), texts(PROTOCOLS), texts(PROPOSALS));
+        let version = texts(VERSIONS);
+        let protocols = texts(PROTOCOLS);
+        let proposals = texts(PROPOSALS);
         let version = version.first().map_or("none", String::as_str);
         tracing::info!(
             topic = "infosync",

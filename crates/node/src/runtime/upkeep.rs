@@ -34,7 +34,8 @@ impl Runtime {
         }
         // The clocks usually differ by microseconds, and an input each second would only fill the recording.
         let ahead_ns = drift_ns - drift_ns % 1_000_000;
-        if std::mem::replace(&mut self.wall_ahead_ns, ahead_ns) != 0 || ahead_ns != 0 {
+        if self.wall_ahead_ns != 0 || ahead_ns != 0 {
+            self.wall_ahead_ns = ahead_ns;
             self.step(Input::WallTime { ahead_ns });
         }
     }
@@ -42,9 +43,10 @@ impl Runtime {
     /// Reports whether the peers contradict this machine's clock.
     pub(super) fn note_clock(&mut self) {
         let is_wrong = self.parts.engine.is_clock_wrong();
-        if is_wrong == std::mem::replace(&mut self.is_clock_wrong, is_wrong) {
+        if is_wrong == self.is_clock_wrong {
             return;
         }
+        self.is_clock_wrong = is_wrong;
         self.parts.status.update(|state| state.is_clock_wrong = is_wrong);
         if is_wrong {
             let text = Readiness::ClockWrong.text();
@@ -54,11 +56,12 @@ impl Runtime {
 
     /// Lets peers know whether this node can do its duties, on which their advice on deposits depends, and whether it is ready for Gloas.
     pub(super) fn report_ability(&self) {
-        let (now, validators) = (self.parts.clock.now(), self.parts.keys.validator_count());
-        self.parts
-            .host
-            .set_able(self.parts.status.read(|state| state.is_able(now, &self.parts.spec, validators)));
-        self.parts.host.set_gloas_gaps(GapKinds::of(&self.parts.status.read(|state| state.gloas_gaps())).0);
+        let now = self.parts.clock.now();
+        let validators = self.parts.keys.validator_count();
+        let is_able = self.parts.status.read(|state| state.is_able(now, &self.parts.spec, validators));
+        self.parts.host.set_able(is_able);
+        let gloas_gaps = self.parts.status.read(|state| state.gloas_gaps());
+        self.parts.host.set_gloas_gaps(GapKinds::of(&gloas_gaps).0);
         let is_unable = self.cannot_use_shares();
         self.parts.heard.update(self.parts.me, |own| own.is_unable = is_unable);
     }
@@ -82,7 +85,7 @@ impl Runtime {
             self.parts.status.update(|state| state.start_check = check);
             self.parts.metrics.votes_from(check.map_or(0, |check| check.votes_from.0));
             // With running peers the check takes less than a second.
-            if let Some(check) = check.filter(|_| is_late) {
+            if is_late && let Some(check) = check {
                 tracing::warn!(topic = "witness", "{}", rollback_check(&check).text());
             }
         }

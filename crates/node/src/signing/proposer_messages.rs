@@ -54,7 +54,10 @@ impl ProposerMessages {
         epochs.retain(|epoch, _| *epoch >= self.chain.config.spec.epoch_of(now));
         let mut task = JoinSet::new();
         // Keystores are decrypted on threads outside the runtime.
-        task.spawn_on(sign(Arc::clone(&self.client), self.chain.clone(), resolved.clone()), &self.runtime);
+        task.spawn_on(
+            sign_until_published(Arc::clone(&self.client), self.chain.clone(), resolved.clone()),
+            &self.runtime,
+        );
         epochs.insert(resolved.epoch, Work { resolved, _task: task });
     }
 
@@ -72,7 +75,9 @@ impl ProposerMessages {
             let epochs = self.epochs.lock();
             epochs.values().map(|work| work.resolved.clone()).collect()
         };
-        resolved.into_iter().for_each(|resolved| self.request(resolved));
+        for duties in resolved {
+            self.request(duties);
+        }
     }
 }
 
@@ -82,27 +87,30 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
 
 /// Signs until all proposer preferences are published or their slots have begun. Until then their content can change, with the fee
 /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
-async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
-    let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
-    let (mut since, mut backoff) = (None, Backoff::new(1, LONGEST_PAUSE));
+async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
+    let mut submitted = Vec::new();
+    let mut are_builders_asked = false;
+    let mut since = None;
+    let mut backoff = Backoff::new(1, LONGEST_PAUSE);
     loop {
         client.until_part(QUIET_PART).await;
-        let wanted = chain.wanted_preferences(&resolved, *since.get_or_insert(slot_now(&client, &chain)));
+        let first_slot = *since.get_or_insert(slot_now(&client, &chain));
+        let wanted = chain.wanted_preferences(&resolved, first_slot);
         if wanted.is_empty() {
             return;
         }
-        let new: Vec<_> = wanted.iter().filter(|one| !handed_in.contains(*one)).copied().collect();
+        let new: Vec<_> = wanted.iter().filter(|one| !submitted.contains(*one)).copied().collect();
         let preferring = async { new.is_empty() || client.prefer(new).await };
         let asking = async {
             are_builders_asked || client.ask_builders(chain.wanted_builder_requests(&resolved)).await
         };
-        let (are_taken, are_asked) = tokio::join!(biased; preferring, asking);
+        let (are_accepted, are_asked) = tokio::join!(biased; preferring, asking);
         are_builders_asked = are_asked;
-        let has_failed = !are_taken || !are_builders_asked;
-        if are_taken {
-            handed_in = wanted;
+        let has_failed = !are_accepted || !are_builders_asked;
+        if are_accepted {
+            submitted = wanted;
         }
-        if !has_failed && handed_in.iter().all(|one| chain.has_published(one)) {
+        if !has_failed && submitted.iter().all(|one| chain.has_published(one)) {
             return;
         }
         if !has_failed {

@@ -29,7 +29,8 @@ pub(super) async fn watch(
         }
         if known.as_ref() != Some(&validators) {
             if let Ok(keys) = listed {
-                let (found, missing) = (keys.found.len(), keys.missing.len());
+                let found = keys.found.len();
+                let missing = keys.missing.len();
                 tracing::info!(
                     topic = "sign",
                     signer = signer.name(),

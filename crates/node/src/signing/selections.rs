@@ -26,7 +26,8 @@ struct Batch {
 /// Divides the slots of an epoch that are not over. One batch begins in each slot, when the slot's attestations are done. A batch has at
 /// least two slots, so the proofs get ever further ahead of their duties.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
-    let (now, end) = (spec.slot_at_ns(now_ns), spec.first_slot(Epoch(epoch.0 + 1)));
+    let now = spec.slot_at_ns(now_ns);
+    let end = spec.first_slot(Epoch(epoch.0 + 1));
     let length = (PROOFS_IN_A_BATCH * spec.slots_per_epoch / validators.max(1) as u64).max(2);
     let firsts = (spec.first_slot(epoch).max(now).0..end.0).step_by(length as usize).map(Slot);
     let batch = |(first, turn): (Slot, u64)| {
@@ -64,18 +65,26 @@ impl Selections {
         while tasks.try_join_next().is_some() {}
         for batch in batches(&self.spec, epoch, self.validators, self.client.now_ns()) {
             // Keystores are decrypted on threads outside the runtime.
-            tasks.spawn_on(complete(Arc::clone(&self.client), Arc::clone(&self.spec), batch), &self.runtime);
+            tasks.spawn_on(
+                complete_proofs(Arc::clone(&self.client), Arc::clone(&self.spec), batch),
+                &self.runtime,
+            );
         }
     }
 
     /// Requests the proofs of the current and the next epoch again, because there are more key shares.
     pub(crate) fn request_again(&self) {
         let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.client.now_ns()));
-        [epoch, Epoch(epoch.0 + 1)].into_iter().for_each(|epoch| self.request(epoch));
+        self.request(epoch);
+        self.request(Epoch(epoch.0 + 1));
     }
 }
 
-async fn complete(client: Arc<Client<EngineBackend>>, spec: Arc<Spec>, Batch { slots, begin_ns }: Batch) {
+async fn complete_proofs(
+    client: Arc<Client<EngineBackend>>,
+    spec: Arc<Spec>,
+    Batch { slots, begin_ns }: Batch,
+) {
     client.until(begin_ns).await;
     // Some peers have not signed yet, and some never will. Each attempt signs the missing proofs again, so the pauses grow.
     let mut backoff = Backoff::new(1, 2 * spec.slots_per_epoch);

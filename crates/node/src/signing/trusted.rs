@@ -36,23 +36,25 @@ impl OwnShares {
         custody: CustodyHandle,
         membership: &Membership,
     ) -> Result<Arc<OwnShares>, Failure> {
-        let (keys, share) = (membership.key_table(), membership.share);
+        let keys = membership.key_table();
+        let share = membership.share;
         let shares = OwnShares { keeper: keeper.clone(), custody, keys, share, held: Mutex::default() };
-        shares.update(None).await.map(|_| Arc::new(shares))
+        shares.update(None).await?;
+        Ok(Arc::new(shares))
     }
 
-    /// Follows the decryption to its end, and returns whether any keystore has opened. `usable` is called as key shares become ready;
-    /// `more`, which may be expensive, with each report of the progress and at the end. `urgent` names the validators to decrypt next, given
-    /// those whose key shares are ready.
+    /// Follows the decryption to its end, and returns whether any keystore has opened. `on_ready` is called as key shares become ready;
+    /// `on_report`, which may be expensive, with each report of the progress and at the end. `urgent` names the validators to decrypt
+    /// next, given those whose key shares are ready.
     pub(super) async fn follow(
         &self,
-        usable: impl Fn(),
-        more: impl Fn(),
+        on_ready: impl Fn(),
+        on_report: impl Fn(),
         urgent: impl Fn(&BTreeSet<GroupKey>) -> Vec<GroupKey>,
     ) -> bool {
         let mut known = Decryption::default();
         while let Ok(latest) = self.update(Some(known)).await {
-            block_in_place(|| if latest.reports == known.reports { usable() } else { more() });
+            block_in_place(|| if latest.reports == known.reports { on_ready() } else { on_report() });
             match latest.are_open {
                 Some(are_open) => return are_open,
                 None => known = latest,

@@ -73,7 +73,7 @@ impl Node {
         setup: Setup,
         chain: Chain,
         mut registry: Registry,
-        (keeper, open): (&Link, Option<UnconfinedReason>),
+        (keeper, unconfined_reason): (&Link, Option<UnconfinedReason>),
         (restart, shutdown): (&RestartRequest, &CancellationToken),
     ) -> Result<Node, Error> {
         let Setup {
@@ -89,7 +89,8 @@ impl Node {
             ..
         } = setup;
         let Chain { known, beacon_nodes, registrations, unused_since, has_new_shares } = chain;
-        let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
+        let client = beacon_nodes.client.clone();
+        let spec = Arc::new(known.spec.clone());
         let (brake, brake_records) = watch::channel(store::brake::read(&config.data)?);
         let opening = Request::Open {
             chain: store::chain_file::to_json(&known),
@@ -137,9 +138,10 @@ impl Node {
             PreferenceStore::load(&config.data, &membership.lock, &membership.key_table(), spec);
         let fees = FeeState::load(config, membership, registrations.clone(), preferences.clone(), spec);
         let (fee_news, news) = PeerQueues::new(host.nodes());
-        let chain = parts.chain(graffiti, registrations.clone(), preferences);
+        let chain = parts.build_chain_client(graffiti, registrations.clone(), preferences);
         let first_slot = unused_since.map(|since| eth::Slot(spec.slot_at_ns(since.0).0 + 1));
-        let Signing { server, own, requests } = parts.signing(&chain, tls, first_slot, &mut registry).await?;
+        let Signing { server, own, requests } =
+            parts.start_signing(&chain, tls, first_slot, &mut registry).await?;
 
         let watermark_file = WatermarkFile::of(&config.data, membership.lock.lock_hash);
         let began = unused_since.unwrap_or_else(|| clock.now());
@@ -182,7 +184,7 @@ impl Node {
             fee_news: fee_news.clone(),
             builder_setting: settings::builder_setting(config, membership),
         });
-        parts.monitor(registry, &monitoring, &alerts);
+        parts.start_monitoring(registry, &monitoring, &alerts);
         tracing::info!(
             topic = "app",
             peer = host.operator(membership.me),
@@ -192,8 +194,14 @@ impl Node {
         );
 
         let mut tasks = Tasks::default();
-        parts.observe(&mut tasks, failed_imports);
-        parts.follow_chain(&mut tasks, &chain, (beacon_nodes, known), open.as_ref(), runtime.input_sender());
+        parts.start_observers(&mut tasks, failed_imports);
+        parts.follow_chain(
+            &mut tasks,
+            &chain,
+            (beacon_nodes, known),
+            unconfined_reason.as_ref(),
+            runtime.input_sender(),
+        );
         let lifecycle = Lifecycle {
             peers,
             ends,
@@ -202,7 +210,7 @@ impl Node {
             brake: brake_records,
             heard,
             is_restored: startup_checks.is_restored,
-            open,
+            unconfined_reason,
         };
         parts.follow_lifecycle(&mut tasks, &chain, lifecycle, runtime.input_sender());
         let Parts { host, spec, clock, .. } = parts;
@@ -252,9 +260,10 @@ impl Node {
         self.host.shutdown().await;
         // Answers on open connections are useless now, so they do not delay the end for long. The switch waits for none of them, since
         // the whole cluster is away meanwhile.
-        let servers =
-            self.servers.0.into_iter().filter(|_| restart.reason() != Some(RestartReason::NextLock));
-        let open = servers.chain(self.writers.0).map(|(_, task)| task).filter(|task| !task.is_finished());
+        let is_switching = restart.reason() == Some(RestartReason::NextLock);
+        let servers = if is_switching { Vec::new() } else { self.servers.0 };
+        let draining = servers.into_iter().chain(self.writers.0);
+        let open = draining.map(|(_, task)| task).filter(|task| !task.is_finished());
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, futures::future::join_all(open)).await;
         ended
     }

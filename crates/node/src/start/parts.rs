@@ -76,7 +76,7 @@ pub(super) struct Lifecycle {
     pub(super) brake: watch::Receiver<BrakeRecord>,
     pub(super) heard: Heard,
     pub(super) is_restored: bool,
-    pub(super) open: Option<UnconfinedReason>,
+    pub(super) unconfined_reason: Option<UnconfinedReason>,
 }
 
 impl Parts<'_> {
@@ -84,7 +84,7 @@ impl Parts<'_> {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0))
     }
 
-    pub(super) fn chain(
+    pub(super) fn build_chain_client(
         &self,
         graffiti: BTreeMap<GroupKey, Graffiti>,
         registrations: Registrations,
@@ -116,7 +116,7 @@ impl Parts<'_> {
     }
 
     /// `first_slot` is set at the first start with new key shares.
-    pub(super) async fn signing(
+    pub(super) async fn start_signing(
         &self,
         chain: &ChainClient,
         tls: Option<Tls>,
@@ -133,8 +133,11 @@ impl Parts<'_> {
         let has_validator_api = self.config.validator_api_address.is_some();
         chain.config.status.update(|state| state.has_validator_api = has_validator_api);
         let signs = shares.is_some() || !remote_signers.is_empty();
-        let own = signs
-            .then(|| OwnSigning::start(backend.clone(), chain.clone(), shares, remote_signers, first_slot));
+        let own = if signs {
+            Some(OwnSigning::start(backend.clone(), chain.clone(), shares, remote_signers, first_slot))
+        } else {
+            None
+        };
         let server = Server::new(
             settings::server(&self.spec, tls),
             backend.for_clients(own.as_ref().map(OwnSigning::signers)).on_chain(chain.clone()),
@@ -147,7 +150,7 @@ impl Parts<'_> {
     }
 
     /// Shows the running node in the place of the page of its start. All parts have registered their metrics by now.
-    pub(super) fn monitor(&self, registry: Registry, endpoint: &Endpoint, alerts: &Alerts) {
+    pub(super) fn start_monitoring(&self, registry: Registry, endpoint: &Endpoint, alerts: &Alerts) {
         let identity = settings::identity(self.config, &self.membership);
         let metrics = self.metrics.clone();
         let spec = Arc::clone(&self.spec);
@@ -168,7 +171,7 @@ impl Parts<'_> {
     }
 
     /// Starts the tasks that observe what sends no event.
-    pub(super) fn observe(&self, tasks: &mut Tasks, failed_imports: FailedImports) {
+    pub(super) fn start_observers(&self, tasks: &mut Tasks, failed_imports: FailedImports) {
         let status = || Arc::clone(&self.status);
         tasks.spawn(
             "the task that watches the peers' pings",
@@ -196,10 +199,11 @@ impl Parts<'_> {
         tasks: &mut Tasks,
         chain: &ChainClient,
         (beacon_nodes, known): (BeaconNodes, KnownChain),
-        open: Option<&UnconfinedReason>,
+        unconfined_reason: Option<&UnconfinedReason>,
         engine: mpsc::Sender<Input>,
     ) {
-        let (execution_node, lock) = (&self.config.execution_node, Arc::clone(&self.membership.lock));
+        let execution_node = &self.config.execution_node;
+        let lock = Arc::clone(&self.membership.lock);
         tasks.spawn("the task that follows the beacon nodes", chain.clone().watch(engine));
         tasks.spawn("the task that checks the inclusion of duties", chain.clone().watch_inclusion());
         tasks.spawn("the task that publishes complete exits", chain.clone().watch_exits());
@@ -215,7 +219,9 @@ impl Parts<'_> {
         );
         let collector = Collector::of_node(self.config, &self.membership, chain, &self.host);
         let fee_check = collector.fee_check(execution_node.clone());
-        let trusted = rebuild::until_trusted(rebuild::untrusted_history(self.config, open)).boxed().shared();
+        let trusted = rebuild::until_trusted(rebuild::untrusted_history(self.config, unconfined_reason))
+            .boxed()
+            .shared();
         tasks.spawn("the task that checks the fees of blocks", trusted.clone().then(|()| fee_check.run()));
         let history = collector.history_path();
         let trusted_history = trusted.clone().map(|()| history);
@@ -234,9 +240,12 @@ impl Parts<'_> {
         lifecycle: Lifecycle,
         engine: mpsc::Sender<Input>,
     ) {
-        let (Parts { config, membership, host, spec, clock, status, .. }, me) = (self, self.membership.me);
-        let Lifecycle { peers, ends, registrations, fee_news, brake, heard, is_restored, open } = lifecycle;
-        // No epoch may count as quiet before the first step of the lifecycle has judged the restored shares.
+        let Parts { config, membership, host, spec, clock, status, .. } = self;
+        let me = self.membership.me;
+        let Lifecycle { peers, ends, registrations, fee_news, brake, heard, is_restored, unconfined_reason } =
+            lifecycle;
+        // The cluster may have replaced the restored key shares. So no epoch may pass the doppelganger check before the first step of
+        // the lifecycle has judged them.
         chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
         let address_discovery = AddressDiscovery {
             host: host.clone(),
@@ -264,14 +273,16 @@ impl Parts<'_> {
             heard,
             is_restored,
             keeper: self.keeper.clone(),
-            unconfined_reason: open,
+            unconfined_reason,
             leaves_after: Mutex::default(),
             waiting: Mutex::default(),
             fee_news,
             restart: self.restart.clone(),
             shutdown: self.shutdown.clone(),
         };
-        changes::tasks(changes, brake, engine).into_iter().for_each(|(name, task)| tasks.spawn(name, task));
+        for (name, task) in changes::tasks(changes, brake, engine) {
+            tasks.spawn(name, task);
+        }
         tasks.spawn("the task that keeps the peers' addresses", address_discovery.keep());
     }
 }

@@ -38,9 +38,9 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
         }
     }
     let config = Config {
-        validator_api_address: config.validator_api_address.as_ref().map(stand_in),
-        monitoring_address: stand_in(&config.monitoring_address),
-        p2p_tcp_addresses: config.p2p_tcp_addresses.iter().map(stand_in).collect(),
+        validator_api_address: config.validator_api_address.as_ref().map(trial_address),
+        monitoring_address: trial_address(&config.monitoring_address),
+        p2p_tcp_addresses: config.p2p_tcp_addresses.iter().map(trial_address).collect(),
         ..config.clone()
     };
     let shutdown = CancellationToken::new();
@@ -50,7 +50,8 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     let Setup { membership, .. } = Setup::prepare(&config, membership, true, &shutdown).await?;
 
     // A real start takes these steps while it waits for a beacon node, or afterwards.
-    let (data, lock) = (&config.data, &membership.lock);
+    let data = &config.data;
+    let lock = &membership.lock;
     let known = ChainFile::of(data).known(lock.definition.fork_version)?;
     membership.verify_registrations()?;
     store::brake::read(data)?;
@@ -59,7 +60,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
         ledger_setup::try_ledger(data, lock, network)?;
     }
     store::ends::read(data, lock, &membership.key)?;
-    for address in config.p2p_udp_addresses.iter().map(stand_in) {
+    for address in config.p2p_udp_addresses.iter().map(trial_address) {
         UdpSocket::bind(address).map_err(|cause| ListenError {
             what: "peers",
             flag: "--p2p-udp-address",
@@ -71,7 +72,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
 }
 
 /// Any free port in the place of one that the running node may have. An address that no process of this user can have stays as it is.
-fn stand_in(address: &SocketAddr) -> SocketAddr {
+fn trial_address(address: &SocketAddr) -> SocketAddr {
     let any_port = SocketAddr::new(address.ip(), 0);
     let is_privileged = address.port() < 1024;
     match TcpListener::bind(if is_privileged { *address } else { any_port }) {

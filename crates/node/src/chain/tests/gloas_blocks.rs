@@ -127,7 +127,7 @@ async fn a_beacon_node_that_uses_the_builders_whole_second_keeps_its_bid() {
         second_has_come.send(()).expect("the first request waits");
         Ok(block.clone())
     };
-    let chosen = chain.despite_builders(SLOT, with_builders, without_builders).await;
+    let chosen = chain.produce_with_fallback(SLOT, with_builders, without_builders).await;
     assert_eq!(chosen.expect("a block").1, None);
 }
 

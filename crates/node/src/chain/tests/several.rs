@@ -322,7 +322,7 @@ async fn a_beacon_node_that_calls_itself_synced_is_not_ready_behind_the_peers() 
             checkpoints: None,
             is_trailing: true,
         };
-        chain.reviewed(&Arc::new(Overview {
+        chain.note_overview(&Arc::new(Overview {
             local: vec![EndpointDetail {
                 report,
                 head_slot: Some(Slot(5)),

@@ -261,7 +261,10 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
             state.note_notice(&Notice::Expected { duty, key }, qbft::PeerIndex(0), duty::Time(0), &spec)
         });
         let open = [OpenDuty { duty, keys: [key].into(), decided_block: decided }];
-        assert_eq!(chain.done_in(slot, &open).await.expect("the block is there").len(), usize::from(counts));
+        assert_eq!(
+            chain.find_done_duties(slot, &open).await.expect("the block is there").len(),
+            usize::from(counts)
+        );
         until(async || chain.state.watched_blocks.lock().is_empty()).await;
         let mut left_out = None;
         status.update(|state| {
@@ -296,10 +299,10 @@ async fn open_duties_that_a_block_shows_are_done() {
     let (proposing, signing) = (of(6, DutyKind::Proposer), of(5, DutyKind::SyncMessage));
     let duties = [DUTY, signing, proposing, of(4, DutyKind::Attester), of(4, DutyKind::SyncMessage)];
     let open = duties.map(|duty| OpenDuty { duty, keys: KEYS.into(), decided_block: None });
-    let done = chain.done_in(Slot(6), &open).await.expect("the block is there");
+    let done = chain.find_done_duties(Slot(6), &open).await.expect("the block is there");
     let seat = |validator: usize| vec![Seat::from(KEYS[validator])];
     assert_eq!(done, [(DUTY, seat(1)), (signing, seat(1)), (proposing, seat(0))]);
-    assert_eq!(chain.done_in(Slot(6), &[]).await.expect("nothing is asked"), []);
+    assert_eq!(chain.find_done_duties(Slot(6), &[]).await.expect("nothing is asked"), []);
     assert_eq!(reads.load(Ordering::SeqCst), 1, "no block is read while nothing is open");
 }
 
@@ -317,7 +320,7 @@ async fn an_announced_slashing_reaches_the_engine_without_the_epochs_query_and_a
     tokio::spawn(async move { watcher.watch_slashings(&sender).await });
     statuses.lock()[1] = "exited_slashed";
     let event = json!({ "signed_header_1": { "message": { "proposer_index": "1" } } });
-    chain.slashing_announced("proposer_slashing", &event.to_string()).expect("an event");
+    chain.note_slashing_event("proposer_slashing", &event.to_string()).expect("an event");
     assert!(
         matches!(inputs.recv().await, Some(Input::Slashed(slashed)) if slashed == [ValidatorIndex(1)].into())
     );
