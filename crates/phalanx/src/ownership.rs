@@ -17,7 +17,10 @@ const MOST_ENTRIES: usize = 100_000;
 /// The warning for the start of a node, before it has written anything.
 pub(crate) fn before_start(settings: &Settings) -> Option<String> {
     let directory = settings.path("data-dir")?;
-    let user = owner(&directory).filter(|_| node::process::is_root()).map(|owner| owner.uid());
+    let user = match owner(&directory) {
+        Some(owner) if node::process::is_root() => Some(owner.uid()),
+        _ => None,
+    };
     let as_root = user.map(|user| {
         format!(
             "the node runs as root, but {} belongs to user {user}. Before it runs as that user, run `chown -R {user}` on it",
@@ -50,7 +53,8 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
         .chain(read.map(|path| (path, 0o4)));
     let closed: std::collections::BTreeSet<PathBuf> =
         needs.filter(|(path, needed)| is_closed(path, *needed, &owner)).map(|(path, _)| path).collect();
-    let (first, user) = (closed.first()?.display(), owner.uid());
+    let first = closed.first()?.display();
+    let user = owner.uid();
     Some(format!(
         "root is the owner of {} that user {user} cannot use, such as {first}. If the node runs as that user, run `chown -R {user}` \
          on {} and on the node's files elsewhere",

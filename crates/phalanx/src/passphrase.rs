@@ -75,12 +75,15 @@ pub(crate) fn for_further_keystores(
 
 /// The passphrase to write keystores with; `None` if each is to get a password file. `asks` has the operator choose one.
 pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Result<Option<Passphrase>> {
-    if let Some(source) = source(file).filter(|_| asks) {
+    if let Some(source) = source(file)
+        && asks
+    {
         bail!("--ask-passphrase: the passphrase is already in {}. Leave one of them out", source.display());
     }
-    let passphrase = match asks {
-        true => Some(keep(choose("--validator-keys-password-file")?)),
-        false => at_hand(file)?.map(accept_new).transpose()?,
+    let passphrase = if asks {
+        Some(keep(choose("--validator-keys-password-file")?))
+    } else {
+        at_hand(file)?.map(accept_new).transpose()?
     };
     if passphrase.is_some() {
         eprintln!(
@@ -178,8 +181,11 @@ pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()>
 /// The passphrase of the program that this one has replaced.
 fn handed_on(variable: String) -> Option<Passphrase> {
     let descriptor: RawFd = variable.strip_prefix(&format!("{}:", std::process::id()))?.parse().ok()?;
+    if descriptor <= 2 {
+        return None;
+    }
     // SAFETY: `hand_on` has left this descriptor open in this very process, and this function runs once.
-    let mut pipe = (descriptor > 2).then(|| unsafe { File::from_raw_fd(descriptor) })?;
+    let mut pipe = unsafe { File::from_raw_fd(descriptor) };
     if !pipe.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
         std::mem::forget(pipe);
         return None;
@@ -210,9 +216,13 @@ struct Terminal(File);
 impl Terminal {
     fn open() -> Option<Terminal> {
         let is_attended = io::stdin().is_terminal() || io::stderr().is_terminal();
-        let file = is_attended.then(|| OpenOptions::new().read(true).write(true).open("/dev/tty"))?.ok()?;
+        if !is_attended {
+            return None;
+        }
+        let file = OpenOptions::new().read(true).write(true).open("/dev/tty").ok()?;
         // SAFETY: these calls touch no memory. A job in the background would be stopped at its question.
-        (unsafe { libc::tcgetpgrp(file.as_raw_fd()) == libc::getpgrp() }).then_some(Terminal(file))
+        let is_in_foreground = unsafe { libc::tcgetpgrp(file.as_raw_fd()) == libc::getpgrp() };
+        if is_in_foreground { Some(Terminal(file)) } else { None }
     }
 
     fn require(flag: &str) -> anyhow::Result<Terminal> {
@@ -233,7 +243,8 @@ impl Terminal {
     }
 
     fn read_unseen(&self, question: &str, bytes: &mut [u8]) -> io::Result<usize> {
-        let (mut file, descriptor) = (&self.0, self.0.as_raw_fd());
+        let mut file = &self.0;
+        let descriptor = self.0.as_raw_fd();
         // SAFETY: the structure consists of numbers, for which zero is valid.
         let mut usual: libc::termios = unsafe { std::mem::zeroed() };
         // SAFETY: the call writes one such structure.

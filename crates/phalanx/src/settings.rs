@@ -170,16 +170,20 @@ impl Settings {
         let words = self.with_default_command(words);
         let is_short = words.iter().any(|word| word == "-h");
         let wants_help = is_short || words.iter().any(|word| word == "--help");
-        let Some(given) = self.read_words(&words).filter(|_| !wants_help) else {
-            let matches = help::command(is_short).try_get_matches_from(words).map_err(without_secrets)?;
-            return Ok(Arguments::from_arg_matches(&matches)?);
+        let given = match self.read_words(&words) {
+            Some(given) if !wants_help => given,
+            _ => {
+                let matches = help::command(is_short).try_get_matches_from(words).map_err(without_secrets)?;
+                return Ok(Arguments::from_arg_matches(&matches)?);
+            }
         };
         given.into_iter().try_for_each(|setting| self.take(setting))?;
         if self.flags.iter().any(|flag| flag.get_env().is_some() && !flag.is_global_set()) {
             self.read_other_sources().map_err(|error| {
-                match self.is_one_of(&["run", "up", "relay", "config check"]) {
-                    true if !error.is::<clap::Error>() => wrong_usage(&crate::terminal::in_full(&error)),
-                    _ => error,
+                if self.is_one_of(&["run", "up", "relay", "config check"]) && !error.is::<clap::Error>() {
+                    wrong_usage(&crate::terminal::in_full(&error))
+                } else {
+                    error
                 }
             })?;
         }
@@ -271,7 +275,8 @@ impl Settings {
             }
             let variable = format!("PHALANX_{}", proper.to_uppercase().replace('-', "_"));
             let flag = self.flags.iter().find(|flag| flag.get_env().is_some_and(|name| *name == *variable));
-            match flag.and_then(Arg::get_long).filter(|_| self.may_come_from(&setting)) {
+            match flag.and_then(Arg::get_long) {
+                Some(_) if !self.may_come_from(&setting) => self.report_unused(&setting)?,
                 Some(name) if self.is_settled(name) => {}
                 Some(name) => {
                     setting.name = name.to_owned();
@@ -363,7 +368,10 @@ fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) 
             variable.into_string().ok().filter(|variable| !NO_SETTINGS.contains(&variable.as_str()))?;
         let name = variable.strip_prefix(prefix)?.to_lowercase().replace('_', "-");
         let value = value.to_str().map_or(value.clone(), |text| unquoted(text).into());
-        (!value.is_empty()).then_some(Setting { name, value, origin: Origin::Variable(variable) })
+        if value.is_empty() {
+            return None;
+        }
+        Some(Setting { name, value, origin: Origin::Variable(variable) })
     };
     all.into_iter().filter_map(setting).collect()
 }

@@ -65,9 +65,10 @@ pub(crate) fn in_full(error: &anyhow::Error) -> String {
 /// The text with escaped control characters.
 pub(crate) fn one_line(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut line, character| {
-        match character.is_control() {
-            true => line.extend(character.escape_debug()),
-            false => line.push(character),
+        if character.is_control() {
+            line.extend(character.escape_debug())
+        } else {
+            line.push(character)
         }
         line
     })
@@ -123,7 +124,11 @@ pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
 pub(crate) fn ask(keyboard: impl Read, question: &str) -> io::Result<Option<String>> {
     eprint!("{question}");
     let mut answer = String::new();
-    Ok((BufReader::new(keyboard).read_line(&mut answer)? > 0).then(|| answer.trim().to_lowercase()))
+    let length = BufReader::new(keyboard).read_line(&mut answer)?;
+    if length == 0 {
+        return Ok(None);
+    }
+    Ok(Some(answer.trim().to_lowercase()))
 }
 
 /// A moment to come, and the time until then.

@@ -268,7 +268,8 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
 
 /// Refuses a ledger that cannot do its part. The ceremony would ask it only when all operators have come.
 async fn require_ledger(options: &Options) -> Result<(), Error> {
-    let (Some(ledger), plan) = (&options.ledger, &options.plan) else { return Ok(()) };
+    let Some(ledger) = &options.ledger else { return Ok(()) };
+    let plan = &options.plan;
     if !plan.is_reshare() {
         ledger.require_unchanged().await?;
     } else if plan.has_handover() && !options.journal_file.exists() {

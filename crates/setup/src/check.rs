@@ -160,8 +160,10 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     let node = node.as_ref();
     let mut findings = vec![clock(node)];
     findings.extend(disk::check(config.files.data.ledger()));
-    let (lock, me) = (&membership.lock, membership.me);
-    let (validators, operators) = (lock.validators.len(), lock.definition.operators.len());
+    let lock = &membership.lock;
+    let me = membership.me;
+    let validators = lock.validators.len();
+    let operators = lock.definition.operators.len();
     let text = format!(
         "{}, {}; this is operator {me}",
         count(validators, "validator"),

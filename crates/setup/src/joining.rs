@@ -121,8 +121,8 @@ pub fn listed(operators: &[OperatorName]) -> String {
     let are_plain =
         operators.len() > 1 && operators.iter().all(|name| *name == OperatorName::at(name.position()));
     let word = |name: &OperatorName| if are_plain { name.position().to_string() } else { name.to_string() };
-    let (words, head) =
-        (operators.iter().map(word).collect::<Vec<_>>(), if are_plain { "operators " } else { "" });
+    let words = operators.iter().map(word).collect::<Vec<_>>();
+    let head = if are_plain { "operators " } else { "" };
     match words.split_last() {
         Some((last, others)) if !others.is_empty() => format!("{head}{} and {last}", others.join(", ")),
         _ => words.concat(),

@@ -64,7 +64,7 @@ pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -
 /// The title of the node at this monitoring address, if it waits for its key shares to begin.
 pub async fn fetch_title(address: SocketAddr) -> Option<String> {
     let title = String::from_utf8(web::get_at(address, STARTING_PATH, 256).await.ok()?.to_vec()).ok()?;
-    title.starts_with("Starting: ").then_some(title)
+    if title.starts_with("Starting: ") { Some(title) } else { None }
 }
 
 /// Fetches the open exits of a running node.

@@ -51,14 +51,14 @@ impl ClusterView {
 
     /// The state of each operator's node with regard to this lock.
     pub fn nodes(&self, lock: &Lock) -> Vec<NodeState> {
-        let state =
-            |peer: &Peer| match (peer.lock_hash.filter(|_| peer.is_me || peer.is_connected), peer.is_able) {
-                (None, _) => NodeState::Absent,
-                (Some(hash), _) if hash != lock.lock_hash => NodeState::OtherLock,
-                (_, None) => NodeState::Untold,
-                (_, Some(false)) => NodeState::Unable,
-                (_, Some(true)) => NodeState::Able,
-            };
+        let state = |peer: &Peer| match (peer.lock_hash, peer.is_able) {
+            _ if !peer.is_me && !peer.is_connected => NodeState::Absent,
+            (None, _) => NodeState::Absent,
+            (Some(hash), _) if hash != lock.lock_hash => NodeState::OtherLock,
+            (_, None) => NodeState::Untold,
+            (_, Some(false)) => NodeState::Unable,
+            (_, Some(true)) => NodeState::Able,
+        };
         self.peers.iter().map(state).collect()
     }
 
@@ -78,7 +78,8 @@ impl ClusterView {
     /// (`None`).
     pub fn with_backup(&self, lock: &Lock, told: Option<bool>) -> Vec<OperatorName> {
         let fits = |(_, peer): &(usize, &Peer)| {
-            peer.has_backup.filter(|_| peer.lock_hash == Some(lock.lock_hash)) == told
+            let has_backup = if peer.lock_hash == Some(lock.lock_hash) { peer.has_backup } else { None };
+            has_backup == told
         };
         self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
     }
@@ -104,7 +105,8 @@ impl ClusterView {
     ) -> Result<(Option<Observation>, Option<String>), Error> {
         let client = chain_view::client(endpoint, lock)?;
         let name = client.endpoints().concat();
-        let (sync, head) = (client.syncing().await?, client.head().await?);
+        let sync = client.syncing().await?;
+        let head = client.head().await?;
         let mut observed = Observation {
             head: head.slot,
             present: self.present(),
@@ -113,12 +115,10 @@ impl ClusterView {
             queue: None,
         };
         if !observed.is_fresh() {
-            let why = match observed.is_verified {
-                true => format!(
-                    "has its head in slot {}, and the clock is in slot {}",
-                    head.slot, observed.present
-                ),
-                false => "is syncing, or its execution client has not verified its head".to_owned(),
+            let why = if observed.is_verified {
+                format!("has its head in slot {}, and the clock is in slot {}", head.slot, observed.present)
+            } else {
+                "is syncing, or its execution client has not verified its head".to_owned()
             };
             return Ok((Some(observed), Some(format!("{name} {why}"))));
         }

@@ -87,7 +87,8 @@ impl Alerts {
         let stored =
             std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice::<Memory>(&bytes).ok());
         let (memory, to_store) = watch::channel(stored);
-        let (delivered, mut outboxes) = (Arc::new(AtomicU64::new(0)), Vec::new());
+        let delivered = Arc::new(AtomicU64::new(0));
+        let mut outboxes = Vec::new();
         for receiver in &config.receivers {
             let outbox = Arc::new(Outbox::default());
             outboxes.push(Arc::clone(&outbox));
@@ -125,8 +126,10 @@ impl Alerts {
         delivered: Arc<AtomicU64>,
         stored: watch::Sender<Option<Memory>>,
     ) {
-        let (began, began_s) = (Instant::now(), store::clock::unix_now());
-        let (mut scheduler, mut sent) = (AlertScheduler::new(stored.borrow().clone(), began_s), 0);
+        let began = Instant::now();
+        let began_s = store::clock::unix_now();
+        let mut scheduler = AlertScheduler::new(stored.borrow().clone(), began_s);
+        let mut sent = 0;
         let mut blind_until = Slot(0);
         loop {
             sleep(BETWEEN_STEPS).await;
@@ -249,8 +252,8 @@ pub async fn try_all(config: &Config, sender: &str) -> Vec<(String, Result<(), S
         title: "A test of Phalanx's alerts".to_owned(),
         remedy: "Messages arrive here. Nothing needs to be done.".to_owned(),
     };
-    let (message, sender) =
-        (Message::new(store::clock::unix_now(), vec![alert], None), message::inert(sender));
+    let message = Message::new(store::clock::unix_now(), vec![alert], None);
+    let sender = message::inert(sender);
     let messages = config.receivers.iter().map(async |receiver| {
         (
             receiver.to_string(),

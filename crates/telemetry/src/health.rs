@@ -189,7 +189,8 @@ impl HealthChecks {
 
     fn check(&self, window: &Window) {
         for (severity, name, description, is_failing) in CHECKS {
-            let (labels, fails) = (Labels { severity, name, description }, is_failing(window));
+            let labels = Labels { severity, name, description };
+            let fails = is_failing(window);
             self.failing.get_or_create(&labels).set(i64::from(fails));
             self.failed.get_or_create(&labels).inc_by(u64::from(fails));
         }

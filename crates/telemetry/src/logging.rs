@@ -121,7 +121,9 @@ impl Counters {
 /// # Errors
 /// The level is invalid, the file cannot be written, or a log was started before.
 pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String> {
-    file.into_iter().for_each(|path| name_file(path, options.format));
+    if let Some(path) = file {
+        name_file(path, options.format);
+    }
     let filter = filter(&options.level)?;
     let counters = Counters::default();
     let ansi = match options.color {
@@ -138,7 +140,8 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String>
             Format::Logfmt => Box::new(lines.event_format(Logfmt)),
             Format::Json => Box::new(lines.json().flatten_event(true)),
         };
-        Box::new(lines.with_filter((!tells_all).then(Repeats::default)))
+        let repeats = if tells_all { None } else { Some(Repeats::default()) };
+        Box::new(lines.with_filter(repeats))
     };
     let stderr = output("standard error", std::io::stderr(), &counters)?;
     let file = file.map(|path| output("--log-output-path", open(path)?, &counters)).transpose()?;
@@ -170,7 +173,10 @@ fn output(
 
 /// Waits until the log's lines are written, unless their reader has stalled.
 pub fn flush() {
-    OUTPUTS.get().into_iter().flatten().for_each(|output| output.drain(LAST_LINES_TIMEOUT));
+    let Some(outputs) = OUTPUTS.get() else { return };
+    for output in outputs {
+        output.drain(LAST_LINES_TIMEOUT);
+    }
 }
 
 /// Names the file that gets the [`last_words`], even if the process ends before its log starts. Later calls have no effect.
@@ -285,12 +291,12 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 /// # Errors
 /// That of [`start`] for the file.
 pub fn try_file(path: &Path) -> Result<(), String> {
-    let tried = match path.is_dir() {
-        true => Err(rustix::io::Errno::ISDIR),
-        false if path.exists() => rustix::fs::access(path, rustix::fs::Access::WRITE_OK),
-        false => {
-            rustix::fs::access(Path::new(".").join(path.with_file_name("")), rustix::fs::Access::WRITE_OK)
-        }
+    let tried = if path.is_dir() {
+        Err(rustix::io::Errno::ISDIR)
+    } else if path.exists() {
+        rustix::fs::access(path, rustix::fs::Access::WRITE_OK)
+    } else {
+        rustix::fs::access(Path::new(".").join(path.with_file_name("")), rustix::fs::Access::WRITE_OK)
     };
     tried.map_err(|error| cannot_write(path, &error.into()))
 }
@@ -352,7 +358,8 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let (time, level) = (timestamp(), event.metadata().level().as_str().to_lowercase());
+        let time = timestamp();
+        let level = event.metadata().level().as_str().to_lowercase();
         write!(writer, "ts={time} level={level}")?;
         let mut pairs = Pairs { writer: &mut writer, result: Ok(()) };
         event.record(&mut pairs);

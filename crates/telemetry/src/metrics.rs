@@ -355,7 +355,8 @@ impl Metrics {
             Notice::PartialsStored { duty, share, count } => {
                 let peer_idx = (share.number() - 1).to_string();
                 let label = OfPeerIndex { duty: duty.kind.name(), peer_idx };
-                let (stored, delay_s) = (self.stored.get_or_create(&label), delay_s(spec, *duty, now));
+                let stored = self.stored.get_or_create(&label);
+                let delay_s = delay_s(spec, *duty, now);
                 (0..*count).for_each(|_| stored.observe(delay_s));
             }
             Notice::HeadsDiffered { duty, .. } => {

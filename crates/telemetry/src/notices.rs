@@ -75,7 +75,8 @@ pub fn log(
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);
-            let (is_news, leader) = (is_news(round, leader), leader.map(peer_name));
+            let is_news = is_news(round, leader);
+            let leader = leader.map(peer_name);
             if is_news {
                 tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "round timed out");
             } else {
@@ -86,7 +87,9 @@ pub fn log(
             // A dead peer or a late block causes these in slot after slot, and they cost a round trip at most.
             let is_routine = matches!(cause, SkipCause::LeaderAbsent | SkipCause::ViewsDiffer);
             let leader = leader_of(*duty, *round, *leader, true);
-            let (is_news, leader, cause) = (is_news(round, leader), leader.map(peer_name), cause.name());
+            let is_news = is_news(round, leader);
+            let leader = leader.map(peer_name);
+            let cause = cause.name();
             if is_news && !is_routine {
                 tracing::info!(topic = "qbft", %duty, %round, leader, cause, "asked the peers to skip a round");
             } else {
@@ -109,7 +112,8 @@ pub fn log(
             // Beacon nodes hear different votes, and the next leader's aggregate takes the place of this one.
             let is_routine = matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution)
                 && matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators);
-            let (reason, text) = (reason.code(), reason.text());
+            let text = reason.text();
+            let reason = reason.code();
             let (code, refusal) = of_ledger(refusal.as_ref());
             if is_routine {
                 tracing::info!(topic = "qbft", %duty, %round, leader, reason, text, "refused {what}");
@@ -118,7 +122,8 @@ pub fn log(
             }
         }
         Notice::BlockOptimistic { duty, block } => {
-            let (reason, text) = (Reason::BlockOptimistic.code(), Reason::BlockOptimistic.text());
+            let reason = Reason::BlockOptimistic.code();
+            let text = Reason::BlockOptimistic.text();
             tracing::warn!(topic = "qbft", %duty, %block, reason, text, "waiting with a leader's value");
         }
         Notice::OwnValueOptimistic { duty, block } => {
@@ -166,7 +171,8 @@ pub fn log(
             );
         }
         Notice::SigningRefused { duty, key, refusal } => {
-            let (key, code) = (key.map(|key| key.to_string()), refusal.code());
+            let key = key.map(|key| key.to_string());
+            let code = refusal.code();
             tracing::error!(topic = "ledger", %duty, key, code, %refusal, "the slashing ledger refused a signature");
         }
         Notice::Fault { peer, duty, why } => {
@@ -192,8 +198,11 @@ pub fn log(
         }
         Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "expected"),
         Notice::Over(report) => {
-            let blamed = report.absent.iter().filter(|_| report.missed.is_none_or(Reason::peers_could_sign));
-            let absent: Vec<String> = blamed.map(|peer| peer_name(*peer)).collect();
+            let absent: Vec<String> = if report.missed.is_none_or(Reason::peers_could_sign) {
+                report.absent.iter().map(|peer| peer_name(*peer)).collect()
+            } else {
+                Vec::new()
+            };
             let has_failed = report.missed == Some(Reason::LeaderDidNotPublish);
             let leader =
                 if has_failed { status.lock().history.leader_of_block(report.duty.slot) } else { None };
@@ -230,13 +239,16 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
             tracing::debug!(topic = "tracker", %duty, %key, "the selection was due before this node started");
         }
         Some(reason) => {
-            let (step, reason, text) = (reason.step().name(), reason.code(), reason.text_for(duty.kind));
+            let step = reason.step().name();
+            let text = reason.text_for(duty.kind);
+            let reason = reason.code();
             match duty.kind {
                 // The cause is the setup of the validator clients, and it is the same for each validator in each
                 // slot.
                 DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
                     let is_own = signs_itself && *missed == Some(Reason::ValidatorClientSilent);
-                    let (kind, text) = (duty.kind.name(), if is_own { OWN_SELECTION_MISSING } else { text });
+                    let kind = duty.kind.name();
+                    let text = if is_own { OWN_SELECTION_MISSING } else { text };
                     tracing::warn!(
                         topic = "tracker",
                         kind,

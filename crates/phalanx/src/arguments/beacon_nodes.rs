@@ -53,13 +53,14 @@ impl Run {
             ),
             ("--spare-beacon-node-endpoints", &self.beacon.spare_beacon_node_endpoints, &mut chosen.spares),
         ];
-        let (names, given) =
-            (flags.beacon_node_clients.len(), lists.iter().map(|list| list.1.len()).sum::<usize>());
+        let names = flags.beacon_node_clients.len();
+        let given = lists.iter().map(|list| list.1.len()).sum::<usize>();
         ensure!(
             names <= given,
             "--beacon-node-clients has {names} entries, which is more than the number of beacon nodes, {given}"
         );
-        let (mut names, mut addresses) = (flags.beacon_node_clients.iter(), Vec::new());
+        let mut names = flags.beacon_node_clients.iter();
+        let mut addresses = Vec::new();
         for (flag, urls, kept) in lists {
             for (number, Secret(url)) in (1..).zip(urls) {
                 let clients = names.next().map_or(Ok(Clients::default()), |names| clients(names))?;
@@ -106,7 +107,10 @@ fn clients(text: &str) -> anyhow::Result<Clients> {
                 known.join(", ")
             )
         };
-        (!name.trim().is_empty()).then(|| ClientCode::named(layer, name).with_context(unknown)).transpose()
+        if name.trim().is_empty() {
+            return Ok(None);
+        }
+        ClientCode::named(layer, name).with_context(unknown).map(Some)
     };
     Ok(Clients {
         consensus: code(Layer::Consensus, "consensus", consensus)?,

@@ -147,9 +147,12 @@ const HEADINGS_OF_UP: [&str; 10] = [
 
 /// The command line with its help. It shows no value of a variable, which may be a secret.
 pub(crate) fn command(is_short: bool) -> Command {
-    let flag = |flag: Arg| match flag.is_global_set() {
-        true => flag.hide_env_values(true).hide_short_help(is_short),
-        false => flag.hide_env_values(true),
+    let flag = |flag: Arg| {
+        if flag.is_global_set() {
+            flag.hide_env_values(true).hide_short_help(is_short)
+        } else {
+            flag.hide_env_values(true)
+        }
     };
     with_help(each_flag(Arguments::command(), &flag), "", is_short)
 }
@@ -167,7 +170,8 @@ pub(crate) fn with_short_usage(command: Command, path: &str) -> Command {
 
 /// Clap has one heading for all commands, so they are listed here.
 fn with_groups(program: Command, is_short: bool) -> Command {
-    let (header, literal) = (*program.get_styles().get_header(), *program.get_styles().get_literal());
+    let header = *program.get_styles().get_header();
+    let literal = *program.get_styles().get_literal();
     let (described, named) = GROUPS.split_at(if is_short { COMMON_GROUPS } else { GROUPS.len() });
     let row = |name: &str| {
         let about = program.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);

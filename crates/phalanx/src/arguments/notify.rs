@@ -43,7 +43,8 @@ pub(crate) struct AlertFlags {
 
 impl AlertFlags {
     pub(crate) fn config(&self) -> anyhow::Result<alerts::Config> {
-        let (receivers, heartbeats) = (Secret::all(self.notify.clone()), Secret::all(self.heartbeat.clone()));
+        let receivers = Secret::all(self.notify.clone());
+        let heartbeats = Secret::all(self.heartbeat.clone());
         for (flag, given) in [("--notify", receivers.len()), ("--heartbeat", heartbeats.len())] {
             ensure!(
                 given <= MOST_RECEIVERS,

@@ -112,8 +112,12 @@ impl Signing {
         let config = |Secret(url): &Secret<Url>| {
             let takes_certificates = url.scheme() == "https" || !some_have_tls;
             RemoteSignerConfig {
-                certificate_authority: self.web3signer_ca_file.clone().filter(|_| takes_certificates),
-                client_certificate: client_certificate.clone().filter(|_| takes_certificates),
+                certificate_authority: if takes_certificates {
+                    self.web3signer_ca_file.clone()
+                } else {
+                    None
+                },
+                client_certificate: if takes_certificates { client_certificate.clone() } else { None },
                 url: url.clone(),
             }
         };
@@ -220,7 +224,7 @@ pub(crate) struct ValidatorApi {
 
 impl ValidatorApi {
     pub(crate) fn address(&self) -> Option<SocketAddr> {
-        (!self.no_validator_api).then_some(self.validator_api_address)
+        if self.no_validator_api { None } else { Some(self.validator_api_address) }
     }
 
     pub(crate) fn tls(&self) -> Option<node::TlsFiles> {

@@ -98,12 +98,12 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
         eprintln!("warning: the node will go on saying that a backup is due: {error}");
     }
     warn_of_gaps(&collected, has_remote_signer);
-    let lifetime = match collected.backup.has_next_lock() {
-        true => "It has the new key shares too, and stays good after the switch to them",
-        false if has_recovery_key => {
-            "It also restores after changes of the cluster, with the help of one other operator"
-        }
-        false => "It stays good until the cluster gets new key shares or more validators",
+    let lifetime = if collected.backup.has_next_lock() {
+        "It has the new key shares too, and stays good after the switch to them"
+    } else if has_recovery_key {
+        "It also restores after changes of the cluster, with the help of one other operator"
+    } else {
+        "It stays good until the cluster gets new key shares or more validators"
     };
     terminal::say(&format!(
         "The backup of {} with {} is in {}.\nKeep it on another machine, and its passphrase apart from it. {lifetime}.",
@@ -138,9 +138,10 @@ pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
 /// Names what the node needs and the backup lacks.
 fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
     if collected.without_keystore > 0 {
-        let place = match has_remote_signer {
-            true => "They are in the remote signer: back that up too",
-            false => "Keep a copy of them: a restored node needs them",
+        let place = if has_remote_signer {
+            "They are in the remote signer: back that up too"
+        } else {
+            "Keep a copy of them: a restored node needs them"
         };
         let validators = count(collected.without_keystore, "validator");
         eprintln!("warning: the key shares of {validators} are not in the backup. {place}");
@@ -163,7 +164,9 @@ fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
 }
 
 fn warn_of_expiry(backup: &backup::Backup) {
-    if let Some(promise) = backup.manifest.handover.filter(|_| !backup.has_next_lock()) {
+    if let Some(promise) = backup.manifest.handover
+        && !backup.has_next_lock()
+    {
         eprintln!(
             "warning: the cluster was changed, and the key shares in this backup sign nothing after epoch {}. After that only a \
              backup of the new shares helps",

@@ -42,8 +42,8 @@ pub(crate) fn take_part_until(
     let token = keymanager.keymanager_auth_token.clone().map(|token| token.0.into());
     let manager =
         keymanager.keymanager_address.clone().map(|address| KeyManager { address: address.0, token });
-    let (keystores, passphrase) =
-        (options.output_directory.join(names::KEYSTORES), options.passphrase.clone());
+    let keystores = options.output_directory.join(names::KEYSTORES);
+    let passphrase = options.passphrase.clone();
     runtime.block_on(async {
         if let Some(manager) = &manager {
             if manager.is_unencrypted() {
@@ -70,7 +70,9 @@ pub(crate) fn take_part_until(
         if let Some(lock) = &lock {
             complete_directory(lock);
         }
-        if let Some(manager) = manager.filter(|_| lock.is_some()) {
+        if let Some(manager) = manager
+            && lock.is_some()
+        {
             manager.import((&keystores, passphrase.as_ref()), |_| true).await.with_context(|| {
                 format!(
                     "the ceremony is complete, but the import of its keystores failed. Import {} yourself",
@@ -84,7 +86,8 @@ pub(crate) fn take_part_until(
 
 /// The network with this fork version, which is all that cluster files say about it.
 pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Result<Network> {
-    let known = Network::from_fork_version(version).filter(|_| testnet.testnet_fork_version.is_none());
+    let known =
+        if testnet.testnet_fork_version.is_none() { Network::from_fork_version(version) } else { None };
     let network = known.map_or_else(|| testnet.network(), Some).with_context(|| {
         format!(
             "the cluster is for a network with fork version {version} that Phalanx does not know: describe it with \
@@ -154,7 +157,8 @@ impl ProgressDisplay {
     pub(super) fn new() -> ProgressDisplay {
         let style = ProgressStyle::with_template("{spinner} {bar:16} {wide_msg}")
             .unwrap_or(ProgressStyle::default_bar());
-        let bar = std::io::stderr().is_terminal().then(|| ProgressBar::new(8).with_style(style));
+        let bar =
+            if std::io::stderr().is_terminal() { Some(ProgressBar::new(8).with_style(style)) } else { None };
         // A terminal that cannot move its cursor gets no bar, and would show nothing at all.
         let bar = bar.filter(|bar| !bar.is_hidden());
         if let Some(bar) = &bar {

@@ -86,9 +86,9 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
 fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
     let mut reasons: Vec<String> =
         dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();
-    reasons.extend(
-        (dropped.len() > NAMED_KEYSTORES).then(|| format!("and {} more", dropped.len() - NAMED_KEYSTORES)),
-    );
+    if dropped.len() > NAMED_KEYSTORES {
+        reasons.push(format!("and {} more", dropped.len() - NAMED_KEYSTORES));
+    }
     if !reasons.is_empty() {
         let why =
             format!("the node would start, but not sign with all its keystores: {}", reasons.join("; "));
@@ -125,6 +125,7 @@ fn secrets<T: Clone + Send + Sync + 'static>(
 
 fn address(url: &Url) -> String {
     let has_secret = !url.username().is_empty() || url.password().is_some() || url.query().is_some();
-    let (shown, root) = (https::web::shown(url), if url.path() == "/" { "/" } else { "" });
+    let shown = https::web::shown(url);
+    let root = if url.path() == "/" { "/" } else { "" };
     if has_secret { format!("{shown}{root} (with a secret)") } else { shown }
 }

@@ -41,9 +41,10 @@ pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
 
 /// Prints a line of progress. A closed terminal does not stop the run, since its exit code still counts.
 fn print_progress(progress: &impl Display, is_json: bool) {
-    match is_json {
-        true => drop(writeln!(std::io::stderr(), "{progress}")),
-        false => drop(terminal::say(&progress.to_string())),
+    if is_json {
+        drop(writeln!(std::io::stderr(), "{progress}"))
+    } else {
+        drop(terminal::say(&progress.to_string()))
     }
 }
 
@@ -109,7 +110,8 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
 /// The exits as given. Without any, a run on the embedded chain exits one validator.
 fn exits(given: Vec<(u64, u64)>, options: &Options) -> Vec<(ValidatorIndex, Slot)> {
     if given.is_empty() && options.beacon_node.is_none() && options.validators > 1 {
-        let (last, middle) = (options.validators.saturating_sub(1), options.slots.div_ceil(2));
+        let last = options.validators.saturating_sub(1);
+        let middle = options.slots.div_ceil(2);
         return vec![(ValidatorIndex(last), Slot(middle))];
     }
     given.into_iter().map(|(validator, slot)| (ValidatorIndex(validator), Slot(slot))).collect()

@@ -61,8 +61,10 @@ fn definition(source: &str, arguments: &Dkg) -> anyhow::Result<Definition> {
 }
 
 fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Result<()> {
-    let (definition, common) = (&lock.definition, &arguments.ceremony);
-    let (place, nodes) = (directory.display(), definition.operators.len());
+    let definition = &lock.definition;
+    let common = &arguments.ceremony;
+    let place = directory.display();
+    let nodes = definition.operators.len();
     let mut lines = vec![
         format!("cluster {} is made; this node's part is in {place}", lock.lock_hash),
         format!("  {nodes} nodes, {} of which make a signature", definition.threshold),

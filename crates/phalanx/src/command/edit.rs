@@ -57,13 +57,14 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
     eprintln!("{}", recipients(plan.new_definition()));
-    let exposed =
-        plan.running_lock().map(|lock| super::changes::whole_keys(&lock.definition, plan.new_definition()));
-    exposed.into_iter().flatten().for_each(|warning| eprintln!("warning: {warning}"));
     if let Some(lock) = plan.running_lock() {
+        for warning in super::changes::whole_keys(&lock.definition, plan.new_definition()) {
+            eprintln!("warning: {warning}");
+        }
         terminal::warn(super::exit::record::read(&common.node).in_words(lock, |_| true));
     }
-    let (old, new) = (common.node.data(), DataDirectory::at(&common.output_dir));
+    let old = common.node.data();
+    let new = DataDirectory::at(&common.output_dir);
     let copy_files = |lock: &Lock| carry_over::copy_files(lock, &old, &new);
     let made = ceremony::take_part(options, &common.ceremony.keymanager, copy_files)?;
     if let Some(lock) = &made {
@@ -147,12 +148,16 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     };
     let overrides_file = common.node.overrides();
     let fee_files = Some(FeeFiles { overrides_file, data: common.node.data() });
-    let ledger = own.is_some().then_some(LedgerControl {
-        data: common.node.data(),
-        lock_hash: lock.lock_hash,
-        clock,
-        is_node_stopped: common.node_is_stopped,
-    });
+    let ledger = if own.is_some() {
+        Some(LedgerControl {
+            data: common.node.data(),
+            lock_hash: lock.lock_hash,
+            clock,
+            is_node_stopped: common.node_is_stopped,
+        })
+    } else {
+        None
+    };
     let compatibility =
         if common.with_charon_nodes { Compatibility::WithCharon } else { Compatibility::PhalanxOnly };
     let plan = shares.plan_change((lock, network, key), change, compatibility)?;

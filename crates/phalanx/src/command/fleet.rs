@@ -49,7 +49,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
 
 fn targets(fleet_dir: &Path, file: Option<&Path>) -> anyhow::Result<ExitCode> {
     let fleet = Fleet::open(fleet_dir)?;
-    let (ports, mut targets) = (fleet.ports()?, Vec::new());
+    let ports = fleet.ports()?;
+    let mut targets = Vec::new();
     for member in fleet.members(&[])? {
         let Some(mut address) = monitoring_address(&member.directory, ports.get(&member.name).copied())
         else {

@@ -69,7 +69,8 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
     let stop = CancellationToken::new();
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
     let chain = Chain::start(config).await.map_err(|why| anyhow::anyhow!("{why}. Name another --address"))?;
-    let (spec, mut told) = (chain.spec(), Verdict::default());
+    let spec = chain.spec();
+    let mut told = Verdict::default();
     let mut beacon_nodes = Vec::new();
     for operator in 0..scene::OPERATORS {
         beacon_nodes.push(scene::beacon_node(&chain, operator).await?);

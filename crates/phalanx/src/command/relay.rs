@@ -17,11 +17,10 @@ pub(crate) fn run(arguments: Relay) -> anyhow::Result<ExitCode> {
     start_log(&arguments.log)?;
     super::version::log();
     let path = arguments.data_dir.join(names::PRIVATE_KEY);
-    let key = match path.exists() {
-        true => store::cluster_files::load_key(&path)?,
-        false => create_key(&arguments.data_dir)?,
-    };
-    let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);
+    let key =
+        if path.exists() { store::cluster_files::load_key(&path)? } else { create_key(&arguments.data_dir)? };
+    let ip = arguments.p2p_external_ip;
+    let host = arguments.p2p_external_hostname;
     let options = RelayOptions {
         key,
         p2p_external: external_addresses(&arguments.p2p_tcp_address, ip, host),

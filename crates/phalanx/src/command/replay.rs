@@ -33,10 +33,11 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     // An intruder in the node may have written the recordings.
     let whole: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
     confinement::confine_if_supported(|path| {
-        whole.iter().any(|file| file == path).then_some(confinement::Right::Read)
+        if whole.iter().any(|file| file == path) { Some(confinement::Right::Read) } else { None }
     })?;
     let mut others = files.len() - 1;
-    let (mut steps, mut causes) = (0_u64, Causes::default());
+    let mut steps = 0_u64;
+    let mut causes = Causes::default();
     for file in files {
         let mut result = Ok(());
         let replayed = replay(&file, |step| {
@@ -225,7 +226,8 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
 
 /// The sentences on a split or the exposure, if the review of the beacon nodes among these outputs has changed them.
 fn review(outputs: &[Output]) -> Vec<String> {
-    let (mut overview, mut lines) = (None, Vec::new());
+    let mut overview = None;
+    let mut lines = Vec::new();
     let name = |peer: PeerIndex| format!("peer {}", peer.0);
     for output in outputs {
         match (output, overview) {

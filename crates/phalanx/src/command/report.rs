@@ -34,16 +34,19 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     // An intruder in the node may have written the file. SQLite writes to it when it undoes an interrupted change.
     let files = earnings::files(&path);
     confinement::confine_if_supported(|path| {
-        files.iter().any(|file| file == path).then_some(confinement::Right::Write)
+        if files.iter().any(|file| file == path) { Some(confinement::Right::Write) } else { None }
     })
     .with_context(unreadable)?;
     let read = Reader::open(&path, now).and_then(|reader| Ok((reader.report(first, last)?, reader)));
-    let in_words = |error: FileError| match error.is_damage() {
-        true => anyhow!(
-            "it is empty or damaged. The node begins a new history when it starts; for the time before, ask another operator \
-             for a report"
-        ),
-        false => error.into(),
+    let in_words = |error: FileError| {
+        if error.is_damage() {
+            anyhow!(
+                "it is empty or damaged. The node begins a new history when it starts; for the time before, ask another operator \
+                 for a report"
+            )
+        } else {
+            error.into()
+        }
     };
     let (report, reader) = read.map_err(in_words).with_context(unreadable)?;
     // A table has no place for this.
@@ -116,7 +119,8 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         append_sections(&mut lines, [bids_from_stake(report), promises(report)]);
         return lines;
     }
-    let (total, mut sections) = (report.total.totals, Vec::new());
+    let total = report.total.totals;
+    let mut sections = Vec::new();
     lines.push(format!(
         "Earned {} of {} possible ({}): {} by attestations, {} by sync committees, {} by blocks.",
         eth(total.earned_gwei),
@@ -165,12 +169,13 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         let known = |gwei: Option<i64>, mark: &str| {
             gwei.map_or("unknown".to_owned(), |gwei| format!("{mark}{}", eth(gwei)))
         };
-        let (consensus, execution) = match it.is_missed {
-            true => ("missed".to_owned(), "-".to_owned()),
-            false => (
+        let (consensus, execution) = if it.is_missed {
+            ("missed".to_owned(), "-".to_owned())
+        } else {
+            (
                 known(it.consensus_gwei, ""),
                 known(it.execution_gwei, if it.is_execution_estimated { "~" } else { "" }),
-            ),
+            )
         };
         vec![utc_time(it.time), it.slot.to_string(), it.validator.to_string(), consensus, execution]
     });
@@ -228,9 +233,13 @@ fn fees(report: &Report) -> Vec<String> {
     let mut parts =
         vec![format!("{} paid the fee recipient", count(with(FeeOutcome::Paid).count(), "block"))];
     let faults: Vec<_> = report.fees.iter().filter(|fee| fee.outcome.is_fault()).collect();
-    parts.extend((!faults.is_empty()).then(|| format!("{} DID NOT, or too little", faults.len())));
+    if !faults.is_empty() {
+        parts.push(format!("{} DID NOT, or too little", faults.len()));
+    }
     let unknown = unchecked + with(FeeOutcome::Unknown).count();
-    parts.extend((unknown > 0).then(|| format!("{unknown} could not be checked")));
+    if unknown > 0 {
+        parts.push(format!("{unknown} could not be checked"));
+    }
     let mut lines = vec![format!("On the chain, {}.", parts.join("; "))];
     lines.extend(
         faults
@@ -238,8 +247,9 @@ fn fees(report: &Report) -> Vec<String> {
             .take(ROWS)
             .map(|fee| format!("  Slot {}, {}: {}", fee.slot, fee.outcome.name(), fee.text())),
     );
-    lines
-        .extend((faults.len() > ROWS).then(|| format!("  and {} more: see --csv fees", faults.len() - ROWS)));
+    if faults.len() > ROWS {
+        lines.push(format!("  and {} more: see --csv fees", faults.len() - ROWS));
+    }
     let mut reasons = BTreeMap::new();
     for reason in report.fees.iter().filter_map(|fee| fee.reason) {
         *reasons.entry(reason).or_insert(0_usize) += 1;
@@ -304,9 +314,13 @@ fn missing_parts(report: &Report) -> Vec<String> {
             utc_time(time)
         )
     });
-    let (gaps, known) = (report.total.gap_epochs, report.total.known_epochs);
-    let gaps = (gaps > 0)
-        .then(|| format!("The sums are incomplete: gaps take {gaps} of {}.", count(gaps + known, "epoch")));
+    let gaps = report.total.gap_epochs;
+    let known = report.total.known_epochs;
+    let gaps = if gaps > 0 {
+        Some(format!("The sums are incomplete: gaps take {gaps} of {}.", count(gaps + known, "epoch")))
+    } else {
+        None
+    };
     late.into_iter().chain(gaps).collect()
 }
 
@@ -341,10 +355,14 @@ fn table(heads: &str, left: usize, mut rows: Vec<Vec<String>>, whole_in: Option<
     if rows.is_empty() {
         return Vec::new();
     }
-    let more = whole_in.filter(|_| rows.len() > ROWS).map(|table| {
+    let more = if let Some(table) = whole_in
+        && rows.len() > ROWS
+    {
         let flag = if table.is_empty() { "--json".to_owned() } else { format!("--csv {table}") };
-        format!("and {} more: see {flag}", rows.split_off(ROWS).len())
-    });
+        Some(format!("and {} more: see {flag}", rows.split_off(ROWS).len()))
+    } else {
+        None
+    };
     rows.insert(0, heads.split('|').map(str::to_owned).collect());
     let widths: Vec<usize> = (0..rows[0].len())
         .map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0))

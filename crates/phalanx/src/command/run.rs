@@ -43,7 +43,8 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
     let runtime = runtime()?;
     let verified = runtime.block_on(verify_wallets(&arguments))?;
     let config = node::Config { wallets_verified: verified.is_some(), ..config };
-    let (shutdown, confined) = (CancellationToken::new(), Greeting::program(settings, &arguments, &config)?);
+    let shutdown = CancellationToken::new();
+    let confined = Greeting::program(settings, &arguments, &config)?;
     let ended = runtime.block_on(async {
         tokio::spawn(StopSignals::listen()?.cancel(shutdown.clone()));
         // Not earlier: a second process with mistaken flags must not speak for the node that runs.
@@ -188,7 +189,8 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         "--web3signer-url: certificates need an address with https://"
     );
     let Run { node, beacon, signing, validator_api, .. } = arguments;
-    let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname.clone());
+    let ip = arguments.p2p_external_ip;
+    let host = arguments.p2p_external_hostname.clone();
     Ok(node::Config {
         private_key_file: node.private_key_file.clone(),
         data: node.data(),

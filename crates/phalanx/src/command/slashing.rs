@@ -121,7 +121,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
         return Err(ahead.context(cannot_import()));
     }
     let is_new = !exists(&path)?;
-    if let Some(last) = of_whole_keys.filter(|_| is_new) {
+    if is_new && let Some(last) = of_whole_keys {
         // A history that is refused must leave nothing behind.
         ledger_setup::check_import(&owner, &history).with_context(cannot_import)?;
         let now = known_spec(&lock, &data)?.map(|spec| EpochClock::of(&spec).current_epoch());

@@ -58,8 +58,11 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     let program = std::env::current_exe().context("cannot find this program")?;
     start_log(&terminal_log(&arguments.run.log))?;
     // Until the flag takes the signals, they end the program: also while it waits for an invitation to be pasted.
-    let network =
-        settings.given("network").and(settings.text("network")).filter(|_| !arguments.new).map(str::to_owned);
+    let network = if settings.given("network").is_some() && !arguments.new {
+        settings.text("network").map(str::to_owned)
+    } else {
+        None
+    };
     let mut prepared = if place.has_keys()? { None } else { Some(prepare(&arguments, &place, network)?) };
     let stopped = signals::stop_flag()?;
     let mapping = prepared.as_mut().map(|(_, prepared)| {

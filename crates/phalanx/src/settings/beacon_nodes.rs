@@ -17,12 +17,14 @@ impl Settings {
         };
         let is_replaced = |name: &str| {
             // Fallbacks that are added move the spares to other positions.
-            let own =
-                own(name).or_else(|| (name == FALLBACKS).then(|| own(SPARES).map(|_| String::new()))?);
+            let own = match own(name) {
+                None if name == FALLBACKS && own(SPARES).is_some() => Some(String::new()),
+                value => value,
+            };
             self.is_settled(name) && own.is_some_and(|own| own != self.joined(name))
         };
-        let (has_other_main, has_others) =
-            (is_replaced(ENDPOINTS), [ENDPOINTS, FALLBACKS, SPARES].into_iter().any(is_replaced));
+        let has_other_main = is_replaced(ENDPOINTS);
+        let has_others = [ENDPOINTS, FALLBACKS, SPARES].into_iter().any(is_replaced);
         source.retain(|setting| {
             let name = setting.name.as_str();
             let counts = match name {
@@ -34,9 +36,10 @@ impl Settings {
                 }
                 _ => return true,
             };
-            self.warnings.push(match counts {
-                true => format!("{setting} is used, although other beacon nodes replace those beside it"),
-                false => format!("{setting} is not used, because other beacon nodes replace those beside it"),
+            self.warnings.push(if counts {
+                format!("{setting} is used, although other beacon nodes replace those beside it")
+            } else {
+                format!("{setting} is not used, because other beacon nodes replace those beside it")
             });
             counts
         });

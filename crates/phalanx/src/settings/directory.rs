@@ -86,14 +86,15 @@ impl Settings {
                 path.display()
             ));
         }
-        let (named, names_lock) = (self.path("data-dir"), self.get("lock-file").is_some());
+        let named = self.path("data-dir");
+        let names_lock = self.get("lock-file").is_some();
         // Earlier releases of `phalanx run` ignored a variable or a key, which is often there for other commands.
         let is_only_way = !names_lock && !is_same(&path, Path::new(DEFAULT));
         let is_pointed_at = |named: &Setting| {
             is_same(named.value.as_ref(), &path) && (named.origin == Origin::Flag || is_only_way)
         };
         let is_chosen = is_same(&path, Path::new(".")) || self.get("data-dir").is_some_and(is_pointed_at);
-        let former = (named.is_none() || names_lock).then(|| PathBuf::from(DEFAULT));
+        let former = if named.is_none() || names_lock { Some(PathBuf::from(DEFAULT)) } else { None };
         let has_named_files = names_lock || self.get("private-key-file").is_some();
         if named.as_ref() != Some(&path) {
             self.remove("data-dir");
@@ -126,7 +127,7 @@ impl Settings {
             && directory.is_chosen
             && !repeats_last_start
             && !self.is_settled("validator-keys-dir");
-        (self.is_like_up || runs_node_of_up).then(|| directory.path.join(names::KEYSTORES))
+        if self.is_like_up || runs_node_of_up { Some(directory.path.join(names::KEYSTORES)) } else { None }
     }
 
     /// `--data-dir` on the command line never gets the files that a variable or a file names for another node.
@@ -167,10 +168,13 @@ impl Settings {
 
     fn directory(&mut self) -> anyhow::Result<PathBuf> {
         let current = || std::env::current_dir().context("cannot find the current directory");
-        let (default, is_up) = (Path::new(DEFAULT), self.follows(Rule::SetsUpNode));
+        let default = Path::new(DEFAULT);
+        let is_up = self.follows(Rule::SetsUpNode);
         let has_lock = |directory: &Path| directory.join(names::LOCK).exists();
         let named = self.get("data-dir").cloned();
-        if let Some(lock) = self.get("lock-file").filter(|_| !is_up || named.is_none()).cloned() {
+        if (!is_up || named.is_none())
+            && let Some(lock) = self.get("lock-file").cloned()
+        {
             let parent = Path::new(&lock.value).parent().filter(|parent| *parent != Path::new(""));
             let parent = parent.map_or_else(current, |parent| Ok(parent.to_owned()))?;
             if let Some(named) = named.filter(|named| !is_same(named.value.as_ref(), &parent)) {
@@ -194,9 +198,10 @@ impl Settings {
                 !(is_node && self.follows(Rule::RefusesTwoNodes)),
                 "{named} names one node, and {DEFAULT} is another: say with --data-dir which is meant"
             );
-            self.warnings.push(match is_node {
-                true => format!("{named} has no effect, because {DEFAULT} has a node too, which is used. Choose with --data-dir"),
-                false => format!("{named} names a directory without a cluster lock, so {DEFAULT} is used"),
+            self.warnings.push(if is_node {
+                format!("{named} has no effect, because {DEFAULT} has a node too, which is used. Choose with --data-dir")
+            } else {
+                format!("{named} names a directory without a cluster lock, so {DEFAULT} is used")
             });
             self.remove("data-dir");
         }

@@ -211,7 +211,9 @@ fn toml_scalar(value: toml::Value) -> Option<String> {
 fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
     let text = read(path)?;
     let flat = || format!("{}: a flag has a value or a list of values", path.display());
-    let (mut settings, mut key, mut list) = (Vec::new(), None::<String>, None::<Vec<String>>);
+    let mut settings = Vec::new();
+    let mut key = None::<String>;
+    let mut list = None::<Vec<String>>;
     let is_null = |value: &str| ["~", "null", "Null", "NULL"].contains(&value);
     let mut depth = 0;
     for event in Parser::new_from_str(&text) {

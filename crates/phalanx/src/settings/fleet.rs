@@ -36,7 +36,8 @@ impl Settings {
     /// The fleet's settings count after the node's own file. Its ports are defaults, so they count after the last start too.
     pub(super) fn read_fleet(&mut self, directory: &Path) -> anyhow::Result<()> {
         let Some((fleet, name)) = Fleet::around(directory) else { return Ok(()) };
-        let (path, starts) = (fleet.settings_file(), self.is_one_of(&["up", "run"]));
+        let path = fleet.settings_file();
+        let starts = self.is_one_of(&["up", "run"]);
         let ports = if starts {
             fleet.admit(&name).map(Some)
         } else {

@@ -84,9 +84,10 @@ impl Settings {
     /// Whether the error of a start is about a path that does not exist, among settings that have changed since the last start. With
     /// unchanged settings, or without the node's own files, a disk may only be mounted late.
     pub(crate) fn is_about_mistyped_path(&self, error: &str) -> bool {
-        let Some(directory) = self.path("data-dir").filter(|_| self.follows(Rule::StartsNode)) else {
+        let Some(directory) = self.path("data-dir") else { return false };
+        if !self.follows(Rule::StartsNode) {
             return false;
-        };
+        }
         let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
         let saved = saved(&directory);
         let is_new = |setting: &Setting| match (saved.get(&setting.name), &setting.origin) {
@@ -115,11 +116,14 @@ impl Settings {
 
     /// Names the settings of the last start that this one goes without. It needs the defaults, since those were saved too.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path) {
-        let starts = self.follows(Rule::StartsNode);
+        if !self.follows(Rule::StartsNode) {
+            return;
+        }
         let is_stored = |it: &&Setting| !matches!(it.origin, Origin::Flag | Origin::LastStart(_));
-        let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored).filter(|_| starts) else { return };
+        let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored) else { return };
         let mut saved = saved(directory);
-        let (from_files, (now, _)) = (saved.remove(FROM_FILES).unwrap_or_default(), self.to_save(directory));
+        let from_files = saved.remove(FROM_FILES).unwrap_or_default();
+        let (now, _) = self.to_save(directory);
         let is_dropped = |(name, value): &(&String, &String)| {
             let is_decided = self.given(name).is_some() || self.emptied.contains(name);
             let was_in_file = from_files.split(',').any(|listed| listed == *name);
@@ -161,7 +165,7 @@ impl Settings {
         let files = [names::LAST_START, names::CONFIGURATION].into_iter();
         let mut saved = files
             .flat_map(|name| file::read_toml(&directory.join(name), &mut Vec::new()).unwrap_or_default());
-        let own = saved.find_map(|(name, value)| (name == FLAG).then_some(value));
+        let own = saved.find(|(name, _)| name == FLAG).map(|(_, value)| value);
         file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
     }
 
@@ -198,7 +202,8 @@ impl Settings {
     /// The values by their names, and the quoted names of those that come from files.
     fn to_save(&self, directory: &Path) -> (BTreeMap<&str, String>, Vec<String>) {
         let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.into());
-        let (mut values, mut from_files) = (BTreeMap::new(), Vec::new());
+        let mut values = BTreeMap::new();
+        let mut from_files = Vec::new();
         for Setting { name, value, origin } in &self.taken {
             // Every command reads the node's own file. The beacon nodes are saved to tell whose the saved headers are.
             let is_in_directory = match origin {
@@ -225,7 +230,9 @@ impl Settings {
             // A package passes its variables at every start, so one that is gone was removed on purpose.
             let is_read_anew = matches!(origin, Origin::File(_) | Origin::CharonFile(_))
                 || (matches!(origin, Origin::Variable(_)) && !self.package_defaults.is_empty());
-            from_files.extend(is_read_anew.then(|| quoted(name)));
+            if is_read_anew {
+                from_files.push(quoted(name));
+            }
         }
         (values, from_files)
     }

@@ -39,7 +39,8 @@ fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     match flag {
         "lock-file" => Some(names::LOCK.to_owned()),
         "private-key-file" => Some(names::PRIVATE_KEY.to_owned()),
-        "validator-keys-dir" => (backup.keystores() > 0).then(|| names::KEYSTORES.to_owned()),
+        "validator-keys-dir" if backup.keystores() == 0 => None,
+        "validator-keys-dir" => Some(names::KEYSTORES.to_owned()),
         flag => Some(backup::named_file(flag)).filter(|place| backup.file(place).is_some()),
     }
 }
@@ -68,7 +69,9 @@ fn adapted(text: &str, place_of: impl Fn(&str) -> Option<String>) -> Option<(Str
             None => {
                 let end = value.span().end + usize::from(text[value.span().end..].starts_with('\n'));
                 text.replace_range(key.span().start..end, "");
-                lost.extend((!DEFAULTS.contains(&name.as_str())).then_some(name));
+                if !DEFAULTS.contains(&name.as_str()) {
+                    lost.push(name);
+                }
             }
         }
     }

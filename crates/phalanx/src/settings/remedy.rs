@@ -26,7 +26,8 @@ impl Settings {
             self.follows(Rule::StartsNode) && error.contains("Stop the program that uses it");
         let ledger = self.path("slashing-ledger-file").unwrap_or_else(|| lock.with_file_name(names::LEDGER));
         let has_started = directory.join(names::LAST_START).exists();
-        let (directory, lock) = (one_line(&directory.display().to_string()), lock.display().to_string());
+        let directory = one_line(&directory.display().to_string());
+        let lock = lock.display().to_string();
         let no_node = format!(
             "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
         );

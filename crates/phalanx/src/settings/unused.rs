@@ -64,10 +64,12 @@ const NEEDS: [(&str, &str); 7] = [
 impl Settings {
     /// Why the command ignores this flag of Charon.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
-        let table = match () {
-            _ if self.follows(Rule::IgnoresCeremonyFlags) => IGNORED_BY_DKG,
-            _ if self.describes_node() => IGNORED,
-            _ => &[],
+        let table = if self.follows(Rule::IgnoresCeremonyFlags) {
+            IGNORED_BY_DKG
+        } else if self.describes_node() {
+            IGNORED
+        } else {
+            &[]
         };
         table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
     }
@@ -75,7 +77,8 @@ impl Settings {
     /// Reports a setting that the command does not take. All commands share the files and variables, so only a node names those
     /// of other commands: it runs for months on what its operator believes to be set.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
-        let (name, origin) = (setting.name.as_str(), &setting.origin);
+        let name = setting.name.as_str();
+        let origin = &setting.origin;
         let lacks_address = name.starts_with("p2p-") && self.flag(name).is_some() && !self.is_settled(name);
         let warning = match (self.ignores(name), command_with(&self.program, name)) {
             (Some(why), _) => format!("{setting} is ignored: {why}"),
@@ -100,9 +103,9 @@ impl Settings {
             }
             _ => return Ok(()),
         };
-        let up =
-            self.program.find_subcommand("up").filter(|_| self.describes_node() && self.flag(name).is_none());
-        let is_of_up = up.is_some_and(|up| command_with(up, name).is_some());
+        let is_of_up = self.describes_node()
+            && self.flag(name).is_none()
+            && self.program.find_subcommand("up").is_some_and(|up| command_with(up, name).is_some());
         let warnings = if is_of_up { &mut self.unless_like_up } else { &mut self.warnings };
         if !warnings.contains(&warning) {
             warnings.push(warning);
@@ -116,9 +119,10 @@ impl Settings {
         }
         for (name, needed) in NEEDS {
             let is_on = self.get(needed).is_some_and(|setting| switch(&setting.value) != Some(false));
-            let Some(setting) = self.get(name).filter(|_| self.describes_node() && !is_on).cloned() else {
+            if is_on || !self.describes_node() {
                 continue;
-            };
+            }
+            let Some(setting) = self.get(name).cloned() else { continue };
             self.warnings.push(format!("{setting} has no effect on the node without --{needed}"));
             if setting.origin.node_file().is_some() {
                 self.remove(name);
@@ -141,8 +145,10 @@ impl Settings {
         let default =
             self.flag("p2p-tcp-address")?.get_default_values().iter().filter_map(|value| value.to_str());
         let given = self.joined("p2p-tcp-address");
-        let listeners = given.split(',').chain(default.filter(|_| given.is_empty()));
-        let listeners: Vec<_> = listeners.flat_map(listen_address).collect();
+        let mut listeners: Vec<_> = given.split(',').flat_map(listen_address).collect();
+        if given.is_empty() {
+            listeners.extend(default.flat_map(listen_address));
+        }
         let Some(port) = listeners.first().map(SocketAddr::port) else {
             return Some(format!(
                 "{external} names an address at which nothing listens: add --p2p-tcp-address"
@@ -155,12 +161,13 @@ impl Settings {
             listener.ip().is_unspecified()
                 || listener.is_ipv4() == ip.is_ipv4() && (ip.is_loopback() || !listener.ip().is_loopback())
         };
-        (!listeners.iter().any(is_reached)).then(|| {
-            format!(
-                "{external} is an {version} address, but nothing listens for {version} connections of other machines. Unless a \
-                 proxy passes them on, name {all}:{port} in --p2p-tcp-address"
-            )
-        })
+        if listeners.iter().any(is_reached) {
+            return None;
+        }
+        Some(format!(
+            "{external} is an {version} address, but nothing listens for {version} connections of other machines. Unless a \
+             proxy passes them on, name {all}:{port} in --p2p-tcp-address"
+        ))
     }
 }
 

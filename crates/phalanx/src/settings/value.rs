@@ -44,9 +44,8 @@ impl Settings {
     pub(super) fn take(&mut self, mut setting: Setting) -> anyhow::Result<()> {
         let flag = self.flag(&setting.name).expect("only flags of the command are taken").clone();
         let is_flag = setting.origin == Origin::Flag;
-        if let Some(text) =
-            setting.value.to_str().filter(|_| !(is_flag && TEXTS.contains(&setting.name.as_str())))
-        {
+        let is_verbatim = is_flag && TEXTS.contains(&setting.name.as_str());
+        if !is_verbatim && let Some(text) = setting.value.to_str() {
             let is_list = flag.get_value_delimiter().is_some() && setting.name != CLIENTS;
             let mut text = if is_list { list(&flag, text, true) } else { text.to_owned() };
             // An empty item may be an unset shell variable. Without it, one withdrawal address could get the stakes of two.
@@ -236,17 +235,24 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
     }
     let text = setting.value.to_str()?;
     if is_service(flag) {
-        return bare(text)
-            .contains(char::is_whitespace)
-            .then(|| format!("{setting} has an address with a space in it"));
+        if bare(text).contains(char::is_whitespace) {
+            return Some(format!("{setting} has an address with a space in it"));
+        }
+        return None;
     }
     let hint = if let Some(Gas(gas)) = get(parsed) {
-        (!GAS_LIMITS.contains(&gas)).then_some("it is in gas, such as 60000000")?
+        if GAS_LIMITS.contains(&gas) {
+            return None;
+        }
+        "it is in gas, such as 60000000"
     } else {
         let (_, usual, hint) = USUAL.iter().find(|(name, ..)| *name == setting.name)?;
         let milliseconds = || u64::try_from(get::<Duration>(parsed)?.as_millis().max(1)).ok();
         let number = get(parsed).or(get(parsed).map(|Gwei(gwei)| gwei)).or_else(milliseconds)?;
-        (number != 0 && !usual.contains(&number)).then_some(*hint)?
+        if number == 0 || usual.contains(&number) {
+            return None;
+        }
+        *hint
     };
     Some(format!("{setting} is {text}, which is far from usual: {hint}"))
 }

@@ -33,7 +33,8 @@ impl Settings {
 
     /// Returns the flags that have a value. `None` if the words name no complete command.
     pub(super) fn read_words(&mut self, words: &[OsString]) -> Option<Vec<Setting>> {
-        let (mut command, mut given) = (self.program.clone(), Vec::new());
+        let mut command = self.program.clone();
+        let mut given = Vec::new();
         self.flags = command.get_arguments().cloned().collect();
         let mut words = words.iter().skip(1).peekable();
         while let Some(word) = words.next() {
@@ -52,10 +53,10 @@ impl Settings {
                 Some(flag) if flag.is_require_equals_set() => Some(
                     words.next_if(|next| switch(next).is_some()).cloned().unwrap_or_else(|| "true".into()),
                 ),
-                Some(_) => words
-                    .next_if(is_value)
-                    .cloned()
-                    .or_else(|| ONCE_IGNORED.contains(&name.as_str()).then(OsString::new)),
+                Some(_) => match words.next_if(is_value).cloned() {
+                    None if ONCE_IGNORED.contains(&name.as_str()) => Some(OsString::new()),
+                    value => value,
+                },
                 None if !self.follows(Rule::SetsUpNode) && self.ignores(&name).is_some() => {
                     words.next_if(|next| attached.is_none() && is_value(next));
                     self.report_unused(&Setting::new(&name, "", Origin::Flag)).ok()?;
@@ -81,7 +82,7 @@ impl Settings {
                 }
             }
         }
-        (!command.has_subcommands()).then_some(given)
+        if command.has_subcommands() { None } else { Some(given) }
     }
 
     /// The name and the attached value in `--name`, `--name=value`, `-n`, `-nvalue` or `-n=value`.
@@ -95,7 +96,7 @@ impl Settings {
         let flag = self.flags.iter().find(|flag| flag.get_short() == Some(char::from(*letter)))?;
         Some((
             flag.get_long()?.to_owned(),
-            (!rest.is_empty()).then(|| owned(rest.strip_prefix(b"=").unwrap_or(rest))),
+            if rest.is_empty() { None } else { Some(owned(rest.strip_prefix(b"=").unwrap_or(rest))) },
         ))
     }
 }

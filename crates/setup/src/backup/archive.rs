@@ -166,13 +166,16 @@ fn secret(passphrase: &Passphrase) -> SecretString {
 
 pub(super) fn unpack(plain: &[u8]) -> Result<Backup, Error> {
     let no_archive = |_| Error::NoBackup("its content is no tar archive".to_owned());
-    let (mut archive, mut files, mut strange) = (tar::Archive::new(plain), BTreeMap::new(), None);
+    let mut archive = tar::Archive::new(plain);
+    let mut files = BTreeMap::new();
+    let mut strange = None;
     for (number, entry) in archive.entries().map_err(no_archive)?.enumerate() {
         if number >= MAX_ENTRIES {
             return Err(Error::NoBackup(format!("it has more than {MAX_ENTRIES} entries")));
         }
         let mut entry = entry.map_err(no_archive)?;
-        let (kind, path) = (entry.header().entry_type(), entry.path_bytes());
+        let kind = entry.header().entry_type();
+        let path = entry.path_bytes();
         // An archive that an operator has packed again with `tar` names its directories, and may begin each path with a dot.
         if kind.is_dir() {
             continue;

@@ -70,7 +70,9 @@ struct Files(BTreeMap<String, Zeroizing<Vec<u8>>>);
 /// # Errors
 /// A file cannot be read, or the files do not belong together. Or the node is in a ceremony, or in the middle of its switch.
 pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
-    let (data, lock_file, ledger_file) = (&sources.data, sources.data.lock(), sources.data.ledger());
+    let data = &sources.data;
+    let lock_file = sources.data.lock();
+    let ledger_file = sources.data.ledger();
     let lock = cluster_files::load_lock(lock_file)?;
     let key = cluster_files::load_key(&sources.private_key_file)?;
     let share = lock.share_index(&key.public_key()).map_err(|why| store::Error::ForeignKey {
@@ -122,15 +124,20 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     }
     let is_whole = without_keystore == 0 && !are_locked;
     let lacks_passphrase = are_locked || (needs_passphrase && file.is_none());
-    let with_shares =
-        [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
+    let with_shares = if is_whole {
+        [&lock].into_iter().chain(&next).map(|lock| lock.lock_hash).collect()
+    } else {
+        Vec::new()
+    };
 
     // A first start creates the ledger before it takes the declaration away, so in this order one of the two is found.
     let declared = ledger_setup::declared(data)?;
-    let ledger = match exists(ledger_file)? {
-        true => Some(ledger_control::read(ledger_file, Detail::Highest).await?),
-        false if declared.is_some() => None,
-        false => return Err(ledger_setup::missing(data).into()),
+    let ledger = if exists(ledger_file)? {
+        Some(ledger_control::read(ledger_file, Detail::Highest).await?)
+    } else if declared.is_some() {
+        None
+    } else {
+        return Err(ledger_setup::missing(data).into());
     };
     require_settled(sources, &lock, next.is_some(), ledger.as_ref())?;
     if let Some((_, history)) = declared {
@@ -150,7 +157,8 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         handover,
         shares_verified: is_whole,
     };
-    let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
+    let backup = Backup { manifest, files: files.0 };
+    let validators = lock.validators.len();
     let chain = store::chain_file::ChainFile::of(data).known(lock.definition.fork_version);
     let mut unusable = store::damage::find_damaged_files(data, &sources.overrides_file);
     unusable.extend(chain.err().map(|error| error.to_string()));
@@ -164,15 +172,17 @@ fn require_settled(
     has_next_lock: bool,
     ledger: Option<&LedgerContents>,
 ) -> Result<(), Error> {
-    let (handover, lock_rotation) =
-        (ledger.and_then(|ledger| ledger.handover), LockRotation::of(&sources.data));
+    let handover = ledger.and_then(|ledger| ledger.handover);
+    let lock_rotation = LockRotation::of(&sources.data);
     let node_state = sources.data.node_state();
     if node_state.phase == change::node_state::Phase::Switching {
         return Err(Error::Unfit(
             "the node is switching to its next lock. Start it if it does not run, and then run this command again".to_owned(),
         ));
     }
-    if let Some(id) = lock_rotation.suggestion().filter(|_| !has_next_lock) {
+    if let Some(id) = lock_rotation.suggestion()
+        && !has_next_lock
+    {
         return Err(Error::Unfit(format!(
             "this node is carrying out suggestion {id}, and has no new key shares yet. Run this command again when `phalanx status` \
              asks for a backup"
@@ -188,14 +198,15 @@ fn require_settled(
     // A stopped node whose lock has got more validators takes over its ledger at the next start.
     let known = ledger.history.keys();
     let is_related = lock.validators.iter().any(|validator| known.contains(&validator.group_key.0));
-    match is_related && handover.is_none() && !ledger.is_node_running {
-        true => Ok(()),
-        false => Err(Error::Unfit(format!(
+    if is_related && handover.is_none() && !ledger.is_node_running {
+        Ok(())
+    } else {
+        Err(Error::Unfit(format!(
             "the slashing ledger {} is used with another cluster lock than {}. Name the node's own files, or restart the node if \
              its lock was replaced",
             sources.data.ledger().display(),
             sources.data.lock().display()
-        ))),
+        )))
     }
 }
 
@@ -253,7 +264,8 @@ impl Files {
         new_shares: &BTreeSet<PublicKeyBytes>,
         passphrase: Option<&Passphrase>,
     ) -> Result<Keystores, Error> {
-        let (directory, result) = (lock_rotation.directory(), lock_rotation.output());
+        let directory = lock_rotation.directory();
+        let result = lock_rotation.output();
         for name in BESIDE_RESULT {
             let copy = if name == names::PEER_ADDRESSES { Files::copy_if_there } else { Files::copy };
             copy(self, &format!("{}/{name}", names::NEXT), &directory.join(name))?;

@@ -121,10 +121,14 @@ fn first_format(name: &str) -> Option<u64> {
 
 /// The first format that has all these files, so that as many releases as possible restore the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
-    let since = |path: &String| match () {
-        () if *path == named_file(KEYMANAGER_TOKEN) => 5,
-        () if path.ends_with(DROPPED) => 2,
-        () => path.split('/').next().and_then(first_format).unwrap_or(1),
+    let since = |path: &String| {
+        if *path == named_file(KEYMANAGER_TOKEN) {
+            5
+        } else if path.ends_with(DROPPED) {
+            2
+        } else {
+            path.split('/').next().and_then(first_format).unwrap_or(1)
+        }
     };
     paths.map(since).max().unwrap_or(1)
 }

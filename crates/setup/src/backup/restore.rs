@@ -28,13 +28,17 @@ pub struct Restored {
 pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
     let (lock, node) = backup.membership()?;
     let share = lock.share_index(&node).map_err(|_| damaged(names::PRIVATE_KEY))?;
-    let next = backup
-        .has_next_lock()
-        .then(|| next_lock(backup, &lock, &node).ok_or_else(|| damaged(names::NEXT)))
-        .transpose()?;
+    let next = if backup.has_next_lock() {
+        Some(next_lock(backup, &lock, &node).ok_or_else(|| damaged(names::NEXT))?)
+    } else {
+        None
+    };
     let is_whole = backup.manifest.shares_verified && backup.keystores() >= lock.validators.len();
-    let with_shares: Vec<_> =
-        [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
+    let with_shares: Vec<_> = if is_whole {
+        [&lock].into_iter().chain(&next).map(|lock| lock.lock_hash).collect()
+    } else {
+        Vec::new()
+    };
     let history = match backup.file(LEDGER_HISTORY) {
         Some(json) => Some(Interchange::parse(json).map_err(|_| damaged(LEDGER_HISTORY))?),
         // The node had not started yet.
@@ -84,7 +88,7 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
         && Lock::parse(beside(lock_rotation::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
         && next.share_index(node).is_ok()
         && keystores.count() >= own_shares(&next, node).difference(&own_shares(lock, node)).count();
-    is_whole.then_some(next)
+    if is_whole { Some(next) } else { None }
 }
 
 /// The new ledger knows only the validators that the old one knew, so that the history of others still has to be declared.

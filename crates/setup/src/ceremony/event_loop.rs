@@ -78,7 +78,8 @@ impl CeremonyLoop {
         let leave_timeout = tokio::time::sleep(LEAVE_TIMEOUT);
         tokio::pin!(leave_timeout);
         let mut is_leaving = ceremony.waiting().stage == Stage::Leaving;
-        let (mut stage, mut since) = (ceremony.waiting().stage, Instant::now());
+        let mut stage = ceremony.waiting().stage;
+        let mut since = Instant::now();
         let mut has_told_patience = false;
         loop {
             for output in outputs.drain(..) {
@@ -111,7 +112,8 @@ impl CeremonyLoop {
                 leave_timeout.as_mut().reset(Instant::now() + LEAVE_TIMEOUT);
             }
             if ceremony.waiting().stage != stage {
-                (stage, since) = (ceremony.waiting().stage, Instant::now());
+                stage = ceremony.waiting().stage;
+                since = Instant::now();
             }
             let staying = peers_that_stay(ceremony);
             let entries = tokio::select! {
@@ -162,8 +164,12 @@ impl CeremonyLoop {
     fn progress(&self, ceremony: &JournaledCeremony) -> Progress {
         let waiting = ceremony.waiting();
         let is_new = !matches!(&self.shown, Some(Progress::Waiting { stage, .. }) if *stage == waiting.stage);
-        let missing = waiting.peers.into_iter().filter(|_| !is_new || waiting.stage == Stage::Gathering);
-        Progress::Waiting { stage: waiting.stage, missing: missing.map(|peer| self.names.of(peer)).collect() }
+        let missing = if !is_new || waiting.stage == Stage::Gathering {
+            waiting.peers.into_iter().map(|peer| self.names.of(peer)).collect()
+        } else {
+            Vec::new()
+        };
+        Progress::Waiting { stage: waiting.stage, missing }
     }
 
     /// Whether to show the progress at once. That is done for a new stage, and for every peer that joins at the beginning.
@@ -182,9 +188,10 @@ impl CeremonyLoop {
     }
 
     fn explain(&self, failure: &Failure) -> String {
-        match failure.culprits.is_empty() {
-            true => failure.cause.to_string(),
-            false => format!("{}: {}", self.listed(&failure.culprits), failure.cause),
+        if failure.culprits.is_empty() {
+            failure.cause.to_string()
+        } else {
+            format!("{}: {}", self.listed(&failure.culprits), failure.cause)
         }
     }
 }
@@ -203,7 +210,8 @@ async fn next(
     events: &mut mpsc::Receiver<Event>,
     report: &mut (dyn FnMut(Progress) + Send),
 ) -> Option<Vec<JournalEntry>> {
-    let (mut arrived, mut entries) = (Vec::new(), Vec::new());
+    let mut arrived = Vec::new();
+    let mut entries = Vec::new();
     while entries.is_empty() {
         if events.recv_many(&mut arrived, BATCH).await == 0 {
             return None;

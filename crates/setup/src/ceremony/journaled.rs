@@ -50,7 +50,9 @@ impl JournaledCeremony {
         let pairs = validators.saturating_mul(plan.participants().count());
         let quota = MIN_QUOTA.saturating_add(QUOTA_FOR_EACH.saturating_mul(pairs));
         let (ceremony, entries) = KeyCeremony::open(plan, path, passphrase)?.ok_or_else(damaged)?;
-        let (codec, received, known) = (config.codec(), BTreeMap::new(), BTreeSet::new());
+        let codec = config.codec();
+        let received = BTreeMap::new();
+        let known = BTreeSet::new();
         let mut journaled = JournaledCeremony { ceremony, codec, received, quota, known };
         let replayed = entries.iter().map(|entry| JournalEntry::decode(entry).ok_or_else(damaged));
         let mut outputs = Vec::new();
@@ -101,7 +103,7 @@ impl JournaledCeremony {
         let JournalEntry::Frame(frame) = entry else { return None };
         let received = self.received.entry(frame.from).or_default();
         *received = received.saturating_add(frame.bytes.len());
-        (*received > self.quota).then_some(frame.from)
+        if *received > self.quota { Some(frame.from) } else { None }
     }
 
     pub(super) fn waiting(&self) -> Waiting {

@@ -61,7 +61,8 @@ impl LocalJobs {
     pub(super) fn start(&mut self, output: &Output, ceremony: &JournaledCeremony) {
         match output {
             Output::Store(made) => {
-                let (options, host) = (self.options.clone(), self.host.clone());
+                let options = self.options.clone();
+                let host = self.host.clone();
                 let made = NewKeys {
                     lock: made.lock.clone(),
                     shares: ceremony.new_shares(),
@@ -83,7 +84,9 @@ impl LocalJobs {
                 });
             }
             Output::PromiseHandover(last) => {
-                let (last, me, needs_notice) = (*last, self.options.plan.me(), self.needs_notice);
+                let last = *last;
+                let me = self.options.plan.me();
+                let needs_notice = self.needs_notice;
                 self.control_ledger(move |ledger| async move {
                     if needs_notice
                         && ledger.clock.is_some_and(|clock| clock.current_epoch().0 + SPARE_EPOCHS >= last.0)

@@ -82,7 +82,8 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, Strin
     let Some(round_trip) = lines.round_trip else {
         return (Verdict::Poor, "no round trip is known: check again when a peer answers".to_owned());
     };
-    let (trip_ms, time_ms) = (round_trip.as_millis() as u64, demands.time.as_millis() as u64);
+    let trip_ms = round_trip.as_millis() as u64;
+    let time_ms = demands.time.as_millis() as u64;
     let Some(upload_ms @ 1..) = time_ms.checked_sub(2 * trip_ms) else {
         let text = format!(
             "late: two round trips of {trip_ms} ms take all of the {time_ms} ms that a block has. Look for a full uplink or a distant relay"
@@ -113,9 +114,10 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, Strin
             let takes = format!(
                 "{what} takes about {takes_ms} of {time_ms} ms at {mbit} Mbit/s and a round trip of {trip_ms} ms"
             );
-            match takes_ms <= time_ms {
-                true => (true, format!("in time: {takes}")),
-                false => (false, format!("late: {takes}. It needs an uplink of {needed} Mbit/s")),
+            if takes_ms <= time_ms {
+                (true, format!("in time: {takes}"))
+            } else {
+                (false, format!("late: {takes}. It needs an uplink of {needed} Mbit/s"))
             }
         }
         None => {
@@ -126,7 +128,7 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, Strin
             (remedy.is_none(), text)
         }
     };
-    if let Some(remedy) = remedy.filter(|_| !is_in_time) {
+    if !is_in_time && let Some(remedy) = remedy {
         text += &format!(", or {remedy}");
     }
     if matches!(protocol, Protocol::Unknown) {

@@ -31,10 +31,12 @@ struct View {
 /// Asks all beacon nodes at the same moment, so that no block arrives between their answers. Each client has one endpoint.
 pub(super) async fn check(clients: &[Client], spec: &Spec) -> Vec<Finding> {
     let now = spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0);
-    let committee = (spec.fork_at(spec.epoch_of(now)) < Fork::Gloas).then_some(CommitteeIndex(0));
+    let committee =
+        if spec.fork_at(spec.epoch_of(now)) < Fork::Gloas { Some(CommitteeIndex(0)) } else { None };
     let views = clients.iter().map(async |client| {
-        let data =
-            async { (clients.len() > 1).then(|| client.attestation_data_at(0, now, committee))?.await.ok() };
+        let data = async {
+            if clients.len() > 1 { client.attestation_data_at(0, now, committee).await.ok() } else { None }
+        };
         let (syncing, data) = join(client.syncing_at(0), data).await;
         let checkpoints = data.map(|data| (data.source, data.target));
         Some(View { name: client.endpoints().concat(), head: syncing.ok()?.head_slot, checkpoints })
@@ -49,7 +51,8 @@ fn compare(views: &[View], now: Slot, slots_per_epoch: u64) -> Vec<Finding> {
     let newest = views.iter().filter(is_possible).max_by_key(|view| view.head);
     let lag = |view: &View| newest.map_or(0, |newest| newest.head.0.saturating_sub(view.head.0));
     let head = |view: &View| {
-        let (behind, age) = (lag(view), now.0.saturating_sub(view.head.0));
+        let behind = lag(view);
+        let age = now.0.saturating_sub(view.head.0);
         let grade = |is_wrong| if is_wrong { Verdict::Wrong } else { Verdict::Poor };
         let remedy = "check its execution client and its peers, even if it calls itself synced";
         let (verdict, remark) = match newest {
@@ -71,9 +74,9 @@ fn compare(views: &[View], now: Slot, slots_per_epoch: u64) -> Vec<Finding> {
     let mut findings: Vec<Finding> = views.iter().map(head).collect();
     // Checkpoints that differ only because blocks are missing show no split.
     let abreast: Vec<&View> = views.iter().filter(|view| lag(view) < BEHIND_SLOTS).collect();
-    findings.extend(
-        (abreast.len() > 1).then(|| checkpoints(&abreast, now.0 % slots_per_epoch < UNSETTLED_SLOTS)),
-    );
+    if abreast.len() > 1 {
+        findings.push(checkpoints(&abreast, now.0 % slots_per_epoch < UNSETTLED_SLOTS));
+    }
     findings
 }
 

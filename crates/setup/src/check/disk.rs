@@ -61,7 +61,8 @@ fn sync_time(directory: &Path) -> Finding {
         ),
         Ok(mut times) => {
             times.sort_unstable();
-            let (median, slowest) = (times[WRITES / 2], times[WRITES - 1]);
+            let median = times[WRITES / 2];
+            let slowest = times[WRITES - 1];
             let verdict = match median {
                 median if median > Duration::from_millis(200) => Verdict::Wrong,
                 median if median > Duration::from_millis(30) => Verdict::Poor,
@@ -71,7 +72,8 @@ fn sync_time(directory: &Path) -> Finding {
                 Verdict::Good => "",
                 _ => ": every attestation waits for it. Put the slashing ledger on a faster disk",
             };
-            let (median, slowest) = (median.as_secs_f64() * 1e3, slowest.as_secs_f64() * 1e3);
+            let median = median.as_secs_f64() * 1e3;
+            let slowest = slowest.as_secs_f64() * 1e3;
             Finding::new("disk sync", verdict, format!("{median:.1} ms, at most {slowest:.1} ms{remedy}"))
         }
     }

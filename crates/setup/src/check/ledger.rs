@@ -21,7 +21,8 @@ pub(super) fn check(
             return Finding::new(SUBJECT, Verdict::Wrong, state.text());
         }
     }
-    let (path, network) = (config.files.data.ledger(), spec.map(|spec| spec.genesis.genesis_validators_root));
+    let path = config.files.data.ledger();
+    let network = spec.map(|spec| spec.genesis.genesis_validators_root);
     let tried = ledger_setup::try_ledger(&config.files.data, lock, network);
     Finding::of(SUBJECT, tried, |()| match (path.exists(), path.display(), spec) {
         (false, ..) => "the first start creates it from the declared history".to_owned(),

@@ -102,15 +102,17 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String, Opti
             unresolved.push(address.as_str());
             continue;
         };
-        let (sockets, began) = (sockets.collect::<Vec<_>>(), Instant::now());
+        let sockets = sockets.collect::<Vec<_>>();
+        let began = Instant::now();
         if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(&sockets[..])).await {
-            return match node_runs {
-                true => (
+            return if node_runs {
+                (
                     Verdict::Poor,
                     format!("{address} answers, but the node is not connected to it: see the node's log"),
                     None,
-                ),
-                false => judge(&format!("{address} answers"), began.elapsed()),
+                )
+            } else {
+                judge(&format!("{address} answers"), began.elapsed())
             };
         }
     }
@@ -128,13 +130,14 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String, Opti
 
 fn judge(how: &str, round_trip: Duration) -> (Verdict, String, Option<Duration>) {
     let text = format!("{how}, round trip {} ms", round_trip.as_millis());
-    match round_trip > SLOW {
-        true => (
+    if round_trip > SLOW {
+        (
             Verdict::Poor,
             format!("{text}: look for a full uplink at either end, or a distant relay"),
             Some(round_trip),
-        ),
-        false => (Verdict::Good, text, Some(round_trip)),
+        )
+    } else {
+        (Verdict::Good, text, Some(round_trip))
     }
 }
 
@@ -142,7 +145,10 @@ fn judge(how: &str, round_trip: Duration) -> (Verdict, String, Option<Duration>)
 fn socket(address: &net::Multiaddr) -> Option<String> {
     let text = address.to_string();
     let mut parts = text.split('/').skip(1);
-    let (kind, host, transport, port) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let kind = parts.next()?;
+    let host = parts.next()?;
+    let transport = parts.next()?;
+    let port = parts.next()?;
     if transport != "tcp" {
         return None;
     }

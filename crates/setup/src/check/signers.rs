@@ -33,7 +33,8 @@ pub(super) async fn check(config: &Config, membership: &Membership, spec: Option
     if config.validator_keys_dir.is_none() && config.remote_signers.is_empty() {
         return vec![Finding::good("keystores", "none are named, so a validator client has to sign")];
     }
-    let (mut examined, mut passwords) = (Vec::new(), None);
+    let mut examined = Vec::new();
+    let mut passwords = None;
     if let Some(directory) = &config.validator_keys_dir {
         let passphrase = config.validator_keys_passphrase.as_ref();
         let read = KeystoreDirectory::read(directory, passphrase).map_err(|error| error.to_string());
@@ -51,7 +52,8 @@ pub(super) async fn check(config: &Config, membership: &Membership, spec: Option
     examined.extend(join_all(asked).await);
     let keys =
         examined.iter().filter_map(|(_, shares)| shares.as_ref().ok()).flat_map(|examined| &examined.keys);
-    let (covered, all) = (keys.collect::<BTreeSet<_>>().len(), membership.lock.validators.len());
+    let covered = keys.collect::<BTreeSet<_>>().len();
+    let all = membership.lock.validators.len();
     let finding = |(subject, shares): (&str, Shares)| match shares {
         Err(why) => Finding::new(subject, Verdict::Wrong, why),
         Ok(Examined { keys, how, gloas_gap }) => {
@@ -86,7 +88,10 @@ fn where_passwords_are(
         // That is the default, with which a node starts unattended. Only a mixture is most likely a mistake.
         return if without == 0 { Some(Finding::good("passwords", text)) } else { poor(text) };
     }
-    let passphrase = passphrase.filter(|_| without > 0)?;
+    if without == 0 {
+        return None;
+    }
+    let passphrase = passphrase?;
     let real = passphrase.file().and_then(|file| file.canonicalize().ok()).zip(directory.canonicalize().ok());
     match real.filter(|(file, directory)| file.starts_with(directory) || file.parent() == directory.parent())
     {
@@ -104,7 +109,8 @@ fn keystores(found: &KeystoreDirectory, broken: &[custody::Error], membership: &
         return Err(error.to_string());
     }
     let shares = membership.shares();
-    let (keyring, failure) = (NodeKeyring::new(&shares), OnceLock::new());
+    let keyring = NodeKeyring::new(&shares);
+    let failure = OnceLock::new();
     // A running node needs processors too.
     let threads = std::thread::available_parallelism().map_or(1, usize::from) / 2;
     keyring.fill(found, threads, |added| {

@@ -102,22 +102,18 @@ async fn state(client: &Client, subject: &str) -> Finding {
         Err(error) => return Finding::new(subject, Verdict::Wrong, error.to_string()),
     };
     let peers = client.peer_count().await.ok().map(|count| count.connected);
-    let (verdict, remedy) = match () {
-        () if syncing.is_syncing || syncing.sync_distance.0 > 32 => {
-            (Verdict::Wrong, "; it is syncing: wait until it is done")
-        }
-        () if syncing.el_offline => (
-            Verdict::Wrong,
-            "; its execution client is offline: start it, and check how the two are connected",
-        ),
-        () if syncing.is_optimistic => {
-            (Verdict::Wrong, "; its execution client has not verified the head yet: wait until it is synced")
-        }
-        () if peers == Some(0) => (Verdict::Wrong, "; it has no peers: check its ports and its network"),
-        () if latency > Duration::from_millis(250) => {
-            (Verdict::Poor, "; it is slow: use one on this machine or near it")
-        }
-        () => (Verdict::Good, ""),
+    let (verdict, remedy) = if syncing.is_syncing || syncing.sync_distance.0 > 32 {
+        (Verdict::Wrong, "; it is syncing: wait until it is done")
+    } else if syncing.el_offline {
+        (Verdict::Wrong, "; its execution client is offline: start it, and check how the two are connected")
+    } else if syncing.is_optimistic {
+        (Verdict::Wrong, "; its execution client has not verified the head yet: wait until it is synced")
+    } else if peers == Some(0) {
+        (Verdict::Wrong, "; it has no peers: check its ports and its network")
+    } else if latency > Duration::from_millis(250) {
+        (Verdict::Poor, "; it is slow: use one on this machine or near it")
+    } else {
+        (Verdict::Good, "")
     };
     let peers = peers.map_or_else(String::new, |peers| format!(", {}", cluster::words::count(peers, "peer")));
     let execution = client.clients_at(0).await.ok().and_then(|names| names.execution);

@@ -39,7 +39,8 @@ impl BeaconNodes {
     /// An address or a header cannot be used.
     pub async fn ask(endpoints: &Endpoints) -> Result<BeaconNodes, Error> {
         let client = |url: &Url| {
-            let (headers, timeout) = (endpoints.headers.clone(), TIMEOUT);
+            let headers = endpoints.headers.clone();
+            let timeout = TIMEOUT;
             let config =
                 ClientConfig { endpoints: vec![url.clone()], headers, timeout, ..ClientConfig::default() };
             Client::new(config, &mut Registry::default())

@@ -162,13 +162,13 @@ impl First {
     /// Makes new invitations for places that nobody has taken in time.
     fn renew_expired(&mut self) -> Result<(), Error> {
         let valid_for = self.saved.valid_for;
-        let mut expired =
+        let expired =
             self.saved.others.iter_mut().filter(|invitee| invitee.member.is_none() && invitee.is_expired());
         let mut is_changed = false;
-        expired.by_ref().for_each(|invitee| {
+        for invitee in expired {
             *invitee = Invitee::new(valid_for);
             is_changed = true;
-        });
+        }
         if is_changed { self.save() } else { Ok(()) }
     }
 

@@ -192,7 +192,7 @@ impl Invitation {
         };
         let is_address =
             |address: &String| PeerAddress { peer: 0, address: address.clone() }.multiaddr().is_ok();
-        (rest.is_empty() && invitation.addresses.iter().all(is_address)).then_some(invitation)
+        if rest.is_empty() && invitation.addresses.iter().all(is_address) { Some(invitation) } else { None }
     }
 }
 
@@ -257,7 +257,10 @@ fn places(rest: &mut &[u8]) -> Option<Vec<String>> {
         *rest = after;
         String::from_utf8(text.to_vec()).ok()
     };
-    (usize::from(count) <= MAX_PLACES).then(|| (0..count).map(place).collect())?
+    if usize::from(count) > MAX_PLACES {
+        return None;
+    }
+    (0..count).map(place).collect()
 }
 
 /// The line. All its characters are letters and digits in capitals, for which a QR code needs the least space.

@@ -180,7 +180,9 @@ impl Other {
         stop: CancellationToken,
     ) -> Result<AgreedDefinition, Error> {
         let _vital = net::Vital::begin();
-        if let Some(terms) = self.saved.terms.as_ref().filter(|_| self.is_member()) {
+        if let Some(terms) = &self.saved.terms
+            && self.is_member()
+        {
             require_no_objection(terms, operator)?;
         }
         if !self.saved.is_accepted {
@@ -188,7 +190,7 @@ impl Other {
             let (host, _requests) = Host::start(self.network(connection)?).await?;
             let me = places::of_this_node(&self.key, connection);
             // The first operator may have renewed the invitations of the missing operators. Its node then says so.
-            let valid_for = self.invitation.valid_for().filter(|_| self.saved.terms.is_none());
+            let valid_for = if self.saved.terms.is_none() { self.invitation.valid_for() } else { None };
             let mut joining = Joining {
                 has_seen_terms: self.saved.terms.is_some(),
                 until: unix_now() + valid_for.unwrap_or(PATIENCE).as_secs(),
@@ -432,12 +434,16 @@ impl Joining<'_> {
         let answer: Response = serde_json::from_slice(answer).map_err(|_| {
             failed("the first operator's node runs another release: all operators need the same one")
         })?;
-        (self.heard, self.was_answered, self.shown) = (Instant::now(), true, None);
+        self.heard = Instant::now();
+        self.was_answered = true;
+        self.shown = None;
         if let Some(why) = answer.stopped {
             return Err(self.other.end(&cluster::text::shown(&why)).into());
         }
         // A request without a record is refused, and gets the terms all the same.
-        if let Some(text) = answer.terms.as_ref().filter(|_| !self.has_seen_terms) {
+        if let Some(text) = &answer.terms
+            && !self.has_seen_terms
+        {
             let terms = self.read_terms(text)?;
             operator.tell(Progress::Terms(terms.clone()));
             require_no_objection(&terms, operator)?;

@@ -78,12 +78,13 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
     } else {
         "in this network"
     };
-    let lacks_address = match lacks_public_address(connection) {
-        true => format!(
+    let lacks_address = if lacks_public_address(connection) {
+        format!(
             "Its public IPv4 address is not known, so the invitations work only {reach}. For other operators, run the command again \
              with --p2p-external-ip or --p2p-external-hostname, and send the new invitations. "
-        ),
-        false => String::new(),
+        )
+    } else {
+        String::new()
     };
     Some(format!(
         "{router} {lacks_address}If the others read that your node does not answer, {}",
@@ -139,24 +140,25 @@ fn passing_addresses(table: &str) -> Vec<IpAddr> {
     const TEMPORARY_OR_DEPRECATED: u32 = 0x01 | 0x20;
     let passing = |line: &str| {
         let mut columns = line.split_whitespace();
-        let (address, flags) =
-            (u128::from_str_radix(columns.next()?, 16).ok()?, u32::from_str_radix(columns.nth(3)?, 16).ok()?);
-        (flags & TEMPORARY_OR_DEPRECATED != 0).then(|| Ipv6Addr::from_bits(address).into())
+        let address = u128::from_str_radix(columns.next()?, 16).ok()?;
+        let flags = u32::from_str_radix(columns.nth(3)?, 16).ok()?;
+        if flags & TEMPORARY_OR_DEPRECATED != 0 { Some(Ipv6Addr::from_bits(address).into()) } else { None }
     };
     table.lines().filter_map(passing).collect()
 }
 
 /// The addresses that are listened on, the public one first.
 fn listened(connection: &Connection, interfaces: &[IpAddr]) -> Vec<SocketAddr> {
-    let public = connection.public_ip.filter(|_| connection.external.is_empty()).map(IpAddr::V4);
+    let public = if connection.external.is_empty() { connection.public_ip.map(IpAddr::V4) } else { None };
     let of_listener = |socket: &SocketAddr| {
         let of_ipv6 = interfaces.iter().filter(|ip| ip.is_ipv6() && is_known_elsewhere(**ip)).take(MAX_IPV6);
         let mut others: Vec<IpAddr> =
             interfaces.iter().filter(|ip| ip.is_ipv4()).chain(of_ipv6).copied().collect();
         others.sort_by_key(|ip| !is_public_ip(*ip));
-        match socket.ip().is_unspecified() {
-            true => public.into_iter().chain(others).map(|ip| SocketAddr::new(ip, socket.port())).collect(),
-            false => vec![*socket],
+        if socket.ip().is_unspecified() {
+            public.into_iter().chain(others).map(|ip| SocketAddr::new(ip, socket.port())).collect()
+        } else {
+            vec![*socket]
         }
     };
     connection.listen.iter().flat_map(of_listener).collect()

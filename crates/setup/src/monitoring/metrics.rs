@@ -67,7 +67,11 @@ impl NodeFacts {
             is_confined: value("phalanx_confined").map(|flag| flag > 0.0),
             pings: pings(page),
             builder_settings: builder_settings.map(|series| series.value > 0.0).collect(),
-            old_peers: knows_fast_protocol.then(|| flagged_peers(page, "phalanx_peer_old_protocol")),
+            old_peers: if knows_fast_protocol {
+                Some(flagged_peers(page, "phalanx_peer_old_protocol"))
+            } else {
+                None
+            },
             full_block_nodes: flagged_peers(page, "phalanx_peer_needs_full_blocks"),
         }
     }

@@ -55,7 +55,8 @@ impl Request {
         let ask = |url: &url::Url| {
             self.facts(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock, data)
         };
-        let (mut allowed, mut unheard) = (Vec::new(), Vec::new());
+        let mut allowed = Vec::new();
+        let mut unheard = Vec::new();
         for answer in join_all(endpoints.urls.iter().map(ask)).await {
             match answer {
                 Ok(Ok(facts)) => allowed.push(self.check(lock, &facts)?),
@@ -105,7 +106,8 @@ impl Request {
         data: &DataDirectory,
     ) -> Result<Result<Facts, String>, Error> {
         let chain = ChainView::fetch(endpoint, lock, data).await?;
-        let (client, mut facts) = (&chain.client, chain.facts());
+        let client = &chain.client;
+        let mut facts = chain.facts();
         if !facts.has_fresh_head(client).await {
             return Ok(Err(format!("{}: {}", client.endpoints().concat(), facts.problems.concat())));
         }

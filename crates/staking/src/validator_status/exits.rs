@@ -40,7 +40,8 @@ impl Queue {
     /// The epoch in which this amount leaves, as in `compute_exit_epoch_and_update_churn`.
     fn join(&mut self, earliest: Epoch, gwei: u64) -> Epoch {
         if self.epoch < earliest {
-            (self.epoch, self.room) = (earliest, self.per_epoch);
+            self.epoch = earliest;
+            self.room = self.per_epoch;
         }
         let more = gwei.saturating_sub(self.room).div_ceil(self.per_epoch);
         self.epoch = after(self.epoch, more);
@@ -56,7 +57,8 @@ pub(super) fn of_age(facts: &Facts, validator: &Validator) -> Option<Epoch> {
 
 /// The epoch from which partial withdrawals of these amounts are paid, if they are requested now.
 pub(super) fn withdrawn_from(facts: &Facts, amounts: impl IntoIterator<Item = u64>) -> Option<Epoch> {
-    let (mut queue, earliest) = (Queue::of(facts)?, facts.rules.in_effect(facts.epoch()));
+    let mut queue = Queue::of(facts)?;
+    let earliest = facts.rules.in_effect(facts.epoch());
     let last = amounts.into_iter().map(|gwei| queue.join(earliest, gwei)).max()?;
     Some(after(last, facts.rules.withdrawal_delay()))
 }
@@ -76,7 +78,8 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     let mut warn = |until: &dyn Fn(&Validator) -> Option<Epoch>, why: &str| {
         let held = || validators.iter().filter_map(|validator| Some((validator.index, until(validator)?)));
         if let Some(last) = held().map(|(_, until)| until).max() {
-            let (who, when) = (named(held().map(|(index, _)| index)), facts.when(last));
+            let who = named(held().map(|(index, _)| index));
+            let when = facts.when(last);
             lines.push(format!("Warning: the chain refuses an exit of {who} until about {when}: {why}."));
         }
     };
@@ -123,24 +126,26 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
 fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
     let sources = facts.consolidations.iter().flatten().filter(|(_, into)| **into == target.index);
     let sources: Vec<_> = sources.map(|(source, _)| *source).collect();
-    (!sources.is_empty()).then(|| {
-        format!(
-            "Warning: a consolidation of {} into validator {} is pending. That stake leaves with this exit too, and comes on top of the \
-             amount below.",
-            named(sources.into_iter()),
-            target.index
-        )
-    })
+    if sources.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "Warning: a consolidation of {} into validator {} is pending. That stake leaves with this exit too, and comes on top of the \
+         amount below.",
+        named(sources.into_iter()),
+        target.index
+    ))
 }
 
 /// Says until when validators that exit in these epochs may have sync committee duties, if that is later.
 ///
 /// A committee is chosen a whole period before it serves, from the validators that are active then.
 pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> Option<String> {
-    let (now, period) = (facts.epoch(), facts.rules.spec.epochs_per_sync_committee_period);
+    let now = facts.epoch();
+    let period = facts.rules.spec.epochs_per_sync_committee_period;
     let serves = |(validator, exit): &(&Validator, Epoch)| {
         let until = *facts.sync_members.as_ref()?.get(&validator.index)?;
-        (until > *exit).then_some((validator.index, until))
+        if until > *exit { Some((validator.index, until)) } else { None }
     };
     let members: Vec<_> = exits.iter().filter_map(serves).collect();
     let last_choice = exits.iter().map(|(_, exit)| exit.0.saturating_sub(1) / period * period).max()?;
@@ -168,13 +173,13 @@ pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> O
 /// `exit` is the expected epoch of the last exit, or else the earliest one.
 fn payments(facts: &Facts, validators: &[&Validator], exit: Result<Epoch, Epoch>) -> Vec<String> {
     let first = after(exit.unwrap_or_else(|earliest| earliest), facts.rules.withdrawal_delay());
-    let when = match facts.active.filter(|_| exit.is_ok()) {
-        Some(active) => {
+    let when = match facts.active {
+        Some(active) if exit.is_ok() => {
             let sweep =
                 facts.rules.time(after(first, facts.rules.sweep_epochs(active))) - facts.rules.time(first);
             format!("within {} after about {}", duration(sweep), facts.when(first))
         }
-        None => format!("not before {}", facts.when(first)),
+        _ => format!("not before {}", facts.when(first)),
     };
     let mut by_address: BTreeMap<Option<Address>, Vec<&Validator>> = BTreeMap::new();
     for validator in validators {

@@ -141,7 +141,8 @@ impl Facts {
 
     /// Reads what all estimates need: the constants, finality, and the number of active validators.
     pub async fn read_pace(&mut self, client: &Client) {
-        let (epoch, slot) = (self.epoch(), self.slot());
+        let epoch = self.epoch();
+        let slot = self.slot();
         let (constants, committees, finalized) =
             tokio::join!(client.constants(), client.committees(epoch, slot), client.finalized_epoch_at(0));
         if let Some(constants) = self.noted(constants) {
@@ -181,7 +182,9 @@ impl Facts {
             }
             if is_unchanged {
                 // Verifying the signatures of many deposits must not hold up a thread that serves duties.
-                let (mut facts, lock, length) = (self.clone(), lock.clone(), queue.len());
+                let mut facts = self.clone();
+                let lock = lock.clone();
+                let length = queue.len();
                 let taken = tokio::task::spawn_blocking(move || {
                     facts.take_deposits(&lock, &queue);
                     facts.deposits
@@ -204,18 +207,24 @@ impl Facts {
             ours.insert(validator.group_key, (validator, Paid { balance, ..Paid::default() }));
         }
         // The epoch at whose end the next deposit is looked at, the churn that is left then, and the deposits before it.
-        let (mut epoch, mut room, mut taken) = (self.epoch(), per_epoch, 0);
+        let mut epoch = self.epoch();
+        let mut room = per_epoch;
+        let mut taken = 0;
         for PendingDeposit { data, slot } in queue {
             let finalized = after(Epoch(slot.0.div_ceil(self.rules.spec.slots_per_epoch)), 1);
             if finalized > epoch || taken == most {
-                (epoch, room, taken) = (finalized.max(after(epoch, 1)), per_epoch, 0);
+                epoch = finalized.max(after(epoch, 1));
+                room = per_epoch;
+                taken = 0;
             }
             if data.amount > room {
                 let more = (data.amount - room).div_ceil(per_epoch);
-                (epoch, room, taken) =
-                    (after(epoch, more), room.saturating_add(more.saturating_mul(per_epoch)), 0);
+                epoch = after(epoch, more);
+                room = room.saturating_add(more.saturating_mul(per_epoch));
+                taken = 0;
             }
-            (room, taken) = (room - data.amount, taken + 1);
+            room -= data.amount;
+            taken += 1;
 
             let key = GroupKey(data.pubkey);
             let Some((validator, paid)) = ours.get_mut(&key) else { continue };

@@ -231,11 +231,13 @@ impl Request {
             let queued =
                 still_queued(facts, &one.key).ok_or_else(|| unknown(facts, "which deposits wait"))?;
             let mut amounts: Vec<u64> = queued.iter().map(|(amount, _)| *amount).collect();
-            let (balance, waiting, index) =
-                (balance_of(one.known), sum(amounts.iter().copied()), one.known.index);
-            let (most, remedy) = match one.compounds() {
-                true => (MAX_STAKE, ""),
-                false => (FULL_DEPOSIT, ". To hold more, it needs `phalanx validators compound` first"),
+            let balance = balance_of(one.known);
+            let waiting = sum(amounts.iter().copied());
+            let index = one.known.index;
+            let (most, remedy) = if one.compounds() {
+                (MAX_STAKE, "")
+            } else {
+                (FULL_DEPOSIT, ". To hold more, it needs `phalanx validators compound` first")
             };
             let is_full =
                 if one.compounds() { balance.effective >= most } else { balance.activates_with(&amounts) };
@@ -302,8 +304,8 @@ impl Request {
         if (pending.len() + sources.len()) as u64 > facts.rules.number("PENDING_CONSOLIDATIONS_LIMIT") {
             return Err("the chain's queue of consolidations is full: try again later".to_owned());
         }
-        let (index, moved) =
-            (target.known.index, sum(sources.iter().map(|one| balance_of(one.known).effective)));
+        let index = target.known.index;
+        let moved = sum(sources.iter().map(|one| balance_of(one.known).effective));
         let earlier = pending.iter().filter(|(_, into)| **into == index).map(|(source, _)| {
             let known = facts.validators.values().find(|known| known.index == *source);
             known.map_or(FULL_DEPOSIT, |known| balance_of(known).effective)
@@ -393,11 +395,12 @@ fn withdraw(facts: &Facts, validators: &[Owned<'_>], gwei: u64) -> Result<Made, 
             return one.refuse("does not compound, so the chain pays out all above 32 ETH by itself");
         }
         one.require_of_age(facts)?;
-        let (balance, pending) =
-            (balance_of(one.known), facts.withdrawing(one.known.index).map_or(0, |(gwei, _)| gwei));
-        let free = match balance.effective >= FULL_DEPOSIT {
-            true => balance.actual.saturating_sub(sum([FULL_DEPOSIT, pending])),
-            false => 0,
+        let balance = balance_of(one.known);
+        let pending = facts.withdrawing(one.known.index).map_or(0, |(gwei, _)| gwei);
+        let free = if balance.effective >= FULL_DEPOSIT {
+            balance.actual.saturating_sub(sum([FULL_DEPOSIT, pending]))
+        } else {
+            0
         };
         if gwei > free {
             return one

@@ -47,7 +47,7 @@ pub fn summaries(
             queued: sum(queued.unwrap_or_default().iter().map(|(amount, _)| *amount)),
             withdrawal_address: credentials.as_ref().and_then(cluster::withdrawal_address),
             credentials: credentials.as_ref().map_or(CredentialKind::Bls, CredentialKind::of),
-            consolidates_into: target.filter(|_| is_leaving),
+            consolidates_into: if is_leaving { target } else { None },
             fee_recipient: fee_recipient(&key),
         }
     };
@@ -58,11 +58,13 @@ pub fn summaries(
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);
-    let (mut credited, mut rest) = (balance.saturating_sub(paid.balance), &paid.amounts[..]);
+    let mut credited = balance.saturating_sub(paid.balance);
+    let mut rest = &paid.amounts[..];
     while let Some(((amount, _), later)) = rest.split_first().filter(|((amount, _), _)| *amount <= credited) {
-        (credited, rest) = (credited - amount, later);
+        credited -= amount;
+        rest = later;
     }
-    (credited == 0 || !rest.is_empty()).then_some(rest)
+    if credited == 0 || !rest.is_empty() { Some(rest) } else { None }
 }
 
 type Standing = (Stage, Option<NextStage>);
@@ -80,14 +82,16 @@ fn fixed(facts: &Facts, stage: Stage, epoch: Option<Epoch>) -> Option<NextStage>
 /// The status may be of the last epoch, so the epochs that the chain has fixed count too.
 fn on_chain(facts: &Facts, validator: &Validator, queued: Option<&[(u64, Epoch)]>) -> Standing {
     use ValidatorStatus as Status;
-    let (now, details) = (facts.epoch(), validator.details);
+    let now = facts.epoch();
+    let details = validator.details;
     let has_come = |epoch: Option<Epoch>| epoch.is_some_and(|epoch| epoch <= now);
     let activation = validator.activation_epoch.filter(|epoch| *epoch != eth::FAR_FUTURE_EPOCH);
     let withdrawal = || estimated(facts, Stage::Withdrawn, paid_out_by(facts, validator));
     // The chain activates a validator when its epoch of eligibility is finalized, at the end of the one after.
     let activating = |eligible: Epoch| {
         let epoch = facts.rules.in_effect(after(eligible, 1).max(now));
-        (Stage::Activating, estimated(facts, Stage::Active, Some(epoch).filter(|_| facts.is_finalizing)))
+        let expected = if facts.is_finalizing { Some(epoch) } else { None };
+        (Stage::Activating, estimated(facts, Stage::Active, expected))
     };
     match validator.status {
         Status::WithdrawalDone => (Stage::Withdrawn, None),
@@ -122,7 +126,8 @@ fn with_deposits(facts: &Facts, balance: Balance, since: Epoch, later: &[(u64, E
     let Some(count) = enough else { return (Stage::Underpaid, None) };
     let epoch = later[..count].last().map_or(since, |(_, credited)| *credited);
     let can_tell = facts.is_finalizing && facts.active.is_some();
-    (Stage::Queued, estimated(facts, Stage::Activating, Some(epoch).filter(|_| can_tell)))
+    let expected = if can_tell { Some(epoch) } else { None };
+    (Stage::Queued, estimated(facts, Stage::Activating, expected))
 }
 
 /// The epoch by which the stake of a validator with an exit has left it: at most one round of the sweep after it may.

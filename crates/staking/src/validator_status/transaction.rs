@@ -43,7 +43,8 @@ impl Transaction {
             signature: SignatureBytes([0; 96]),
         };
         let word = |number: usize| [[0; 16], (number as u128).to_be_bytes()].concat();
-        let (mut head, mut tail) = (DEPOSIT_SELECTOR.to_vec(), Vec::new());
+        let mut head = DEPOSIT_SELECTOR.to_vec();
+        let mut tail = Vec::new();
         for bytes in [&validator.0.0[..], &credentials.0, &deposit.signature.0] {
             // The contents follow three offsets and the root.
             head.extend(word(4 * 32 + tail.len()));
@@ -81,5 +82,8 @@ impl Transaction {
 pub fn fee_to_offer(fee: u128, count: usize) -> Option<u128> {
     let doublings = u32::try_from(1 + count.saturating_sub(1).div_ceil(11)).ok()?;
     let offer = fee.checked_mul(2_u128.checked_pow(doublings)?)?;
-    (offer <= MAX_FEE).then_some(offer.max(WEI_PER_GWEI))
+    if offer > MAX_FEE {
+        return None;
+    }
+    Some(offer.max(WEI_PER_GWEI))
 }

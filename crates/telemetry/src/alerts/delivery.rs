@@ -41,7 +41,7 @@ impl Failure {
     /// The least pause before the next attempt, if there is to be one. `refusals` counts those of this message.
     fn retry(&self, refusals: &mut u32) -> Option<Duration> {
         *refusals += u32::from(self.is_refusal);
-        self.retry_after.filter(|_| *refusals <= RETRIES_AFTER_REFUSAL)
+        if *refusals <= RETRIES_AFTER_REFUSAL { self.retry_after } else { None }
     }
 }
 
@@ -80,7 +80,8 @@ impl Outbox {
     /// Runs for ever. `delivered` is raised to the number of each message that has arrived.
     pub(super) async fn deliver(self: Arc<Self>, to: Receiver, sender: String, delivered: Arc<AtomicU64>) {
         let mut backoff = Backoff::new(BETWEEN_REQUESTS, LONGEST_PAUSE);
-        let (mut latest, mut refusals) = (0, 0);
+        let mut latest = 0;
+        let mut refusals = 0;
         loop {
             let waiting = self.waiting.lock().take();
             let Some((message, number)) = waiting else {

@@ -84,7 +84,9 @@ impl Message {
             lines.push(line.trim_end().to_owned());
         }
         let more = self.alerts.len().saturating_sub(SPELLED_OUT) + self.left_out;
-        lines.extend((more > 0).then(|| format!("And {more} more: see `phalanx status`.")));
+        if more > 0 {
+            lines.push(format!("And {more} more: see `phalanx status`."));
+        }
         lines.push(format!("From {sender}."));
         lines.retain(|line| !line.is_empty());
         lines.join("\n")

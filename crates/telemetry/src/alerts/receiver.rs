@@ -77,7 +77,7 @@ impl FromStr for Receiver {
                 "begin the address with https://, or everybody on the way can read its secret".to_owned()
             );
         }
-        let by_name = host.starts_with("ntfy.").then_some(Service::Ntfy);
+        let by_name = if host.starts_with("ntfy.") { Some(Service::Ntfy) } else { None };
         let service = named.map(|(service, _)| service).or(public).or(by_name).unwrap_or(Service::Json);
         let receiver = Receiver { service, url };
         receiver.what_is_missing().map_or(Ok(receiver), |why| Err(why.to_owned()))
@@ -134,7 +134,9 @@ impl Receiver {
 
     /// `sender` names this node and its cluster.
     pub(super) fn request(&self, message: &Message, sender: &str) -> Request {
-        let (title, text, mut url) = (message.title(), message.text(sender), self.url.clone());
+        let title = message.title();
+        let text = message.text(sender);
+        let mut url = self.url.clone();
         let (word, priority, tag) = match message.level() {
             Level::Good => ("✅", "3", "white_check_mark"),
             Level::Poor => ("⚠️", "4", "warning"),
@@ -162,9 +164,13 @@ impl Receiver {
             Service::Discord => {
                 // Otherwise Discord reports no error for a message that it does not save.
                 url.query_pairs_mut().append_pair("wait", "true");
-                let escape = |character: char| "\\*_~|[]<".contains(character).then_some('\\');
-                let escaped: String =
-                    whole.chars().flat_map(|one| escape(one).into_iter().chain([one])).collect();
+                let mut escaped = String::new();
+                for character in whole.chars() {
+                    if "\\*_~|[]<".contains(character) {
+                        escaped.push('\\');
+                    }
+                    escaped.push(character);
+                }
                 let content = cut(&escaped, MOST_BYTES_OF_DISCORD);
                 json!({ "content": content, "allowed_mentions": { "parse": [] }, "flags": SUPPRESS_EMBEDS })
             }

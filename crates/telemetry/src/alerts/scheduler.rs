@@ -107,7 +107,8 @@ impl AlertScheduler {
         self.follow_operators(situation.peer_names);
         self.observe(now, &concerns, situation);
         concerns.retain(|concern| self.is_due(concern));
-        let (ended, news) = (self.ended(now), self.unheard(now, &situation.news));
+        let ended = self.ended(now);
+        let news = self.unheard(now, &situation.news);
         let begun = concerns.iter().map(|concern| concern.alert.clone());
         let mut alerts: Vec<Alert> = begun.chain(ended.iter().cloned()).collect();
         alerts.extend(news.iter().map(|(_, alert)| alert.clone()));
@@ -119,7 +120,10 @@ impl AlertScheduler {
             return None;
         }
         self.remember(now, &concerns, &ended, &news, situation.validators);
-        (!alerts.is_empty()).then(|| Message::new(now, alerts, situation.margin.clone()))
+        if alerts.is_empty() {
+            return None;
+        }
+        Some(Message::new(now, alerts, situation.margin.clone()))
     }
 
     /// Forgets the troubles of operators that have left their positions. A dead node that was replaced is not back.
@@ -142,7 +146,8 @@ impl AlertScheduler {
                 course.steps = 0;
             }
             course.steps += 1;
-            (course.last_seen, course.last_possible) = (now, now);
+            course.last_seen = now;
+            course.last_possible = now;
         }
         let told = &self.memory.troubles;
         self.courses.retain(|key, course| {
@@ -168,7 +173,10 @@ impl AlertScheduler {
             let course = self.courses.get(key)?;
             let calm_s = CALM_S[course.relapses.min(CALM_S.len() - 1)];
             let lasted = duration(course.last_seen.saturating_sub(told.began));
-            (now >= course.last_possible + calm_s).then(|| Alert {
+            if now < course.last_possible + calm_s {
+                return None;
+            }
+            Some(Alert {
                 key: key.clone(),
                 state: State::Ended,
                 level: Level::Good,
@@ -216,7 +224,8 @@ impl AlertScheduler {
         let refilled_at = self.refilled_at.max(now) + REFILL_S;
         let is_allowed = refilled_at <= now + allowed * REFILL_S;
         if is_allowed {
-            (self.refilled_at, self.due_since) = (refilled_at, None);
+            self.refilled_at = refilled_at;
+            self.due_since = None;
         }
         is_allowed
     }
@@ -243,7 +252,8 @@ impl AlertScheduler {
         for alert in ended {
             self.memory.troubles.remove(&alert.key);
             let course = self.courses.entry(alert.key.clone()).or_default();
-            (course.ended, course.steps) = (Some(now), 0);
+            course.ended = Some(now);
+            course.steps = 0;
         }
         self.memory.news.extend(news.iter().map(|(time, alert)| (alert.key.clone(), *time)));
         self.memory.news.retain(|_, time| *time >= now.saturating_sub(STALE_S));

@@ -83,7 +83,8 @@ impl Wanted {
         let first = slots.clone().min().unwrap_or(0);
         let last = slots.fold(first + 1, u64::max);
         let highest = lines.iter().flatten().map(|(_, seconds)| seconds * 1.1).fold(0.1, f64::max);
-        let (width, mut svg) = (self.width.clamp(200, 2_000), String::new());
+        let width = self.width.clamp(200, 2_000);
+        let mut svg = String::new();
         {
             let area = SVGBackend::with_string(&mut svg, (width, HEIGHT)).into_drawing_area();
             let mut frame = ChartBuilder::on(&area);

@@ -113,7 +113,9 @@ impl Words {
         self.text.push_str(field.name());
         if OCCASIONS.contains(&field.name()) {
             self.occasion.push_str(value);
-            if let Some((_, kind)) = value.split_once('/').filter(|_| field.name() == "duty") {
+            if field.name() == "duty"
+                && let Some((_, kind)) = value.split_once('/')
+            {
                 self.text.push_str(kind);
                 self.is_of_a_block |= kind == DutyKind::Proposer.name();
             }

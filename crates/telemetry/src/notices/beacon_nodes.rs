@@ -17,7 +17,8 @@ pub fn log_beacon_node(
     problem: Option<&str>,
     lasted: Option<Duration>,
 ) {
-    let (words, text) = (beacon_nodes::condition(condition), beacon_nodes::remedy(condition));
+    let words = beacon_nodes::condition(condition);
+    let text = beacon_nodes::remedy(condition);
     let condition = condition.name();
     if text.is_none() {
         let after = lasted.map(|lasted| duration(lasted.as_secs()));
@@ -37,8 +38,10 @@ pub fn log_beacon_node(
 
 /// Reminds of a beacon node that has not been healthy for so long.
 pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duration) {
-    let (words, text) = (beacon_nodes::condition(condition), beacon_nodes::remedy(condition));
-    let (condition, minutes) = (condition.name(), lasted.as_secs() / 60);
+    let words = beacon_nodes::condition(condition);
+    let text = beacon_nodes::remedy(condition);
+    let condition = condition.name();
+    let minutes = lasted.as_secs() / 60;
     tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "a beacon node is still {words}");
 }
 

@@ -23,7 +23,9 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
             );
         }
         Notice::LedgerBehind { validators, ledger, seen, peers } => {
-            let (ledger, seen, peers) = (shown(ledger), shown(seen), names(peers));
+            let ledger = shown(ledger);
+            let seen = shown(seen);
+            let peers = names(peers);
             tracing::error!(
                 topic = "witness",
                 validators,
@@ -39,11 +41,14 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
             tracing::warn!(topic = "witness", peer, "a peer reports signatures of this node from the future");
         }
         Notice::RunsTwice { status, peers, other } => {
-            let (peers, other) = (names(peers), other.map(since));
+            let peers = names(peers);
+            let other = other.map(since);
             runs_twice(*status, &peers, other);
         }
         Notice::PeerRunsTwice { peer, older, newer } => {
-            let (peer, older, newer) = (peer_name(*peer), since(*older), since(*newer));
+            let peer = peer_name(*peer);
+            let older = since(*older);
+            let newer = since(*newer);
             tracing::error!(
                 topic = "witness",
                 peer,

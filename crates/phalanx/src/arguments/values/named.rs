@@ -70,8 +70,11 @@ impl FromStr for IndexOrAll {
     type Err = String;
 
     fn from_str(text: &str) -> Result<IndexOrAll, String> {
-        let index = (!bare(text).eq_ignore_ascii_case("all")).then(|| validator_index(text));
-        index.transpose().map(IndexOrAll).map_err(|why| format!("{why}. `all` names them all"))
+        if bare(text).eq_ignore_ascii_case("all") {
+            return Ok(IndexOrAll(None));
+        }
+        let index = validator_index(text).map_err(|why| format!("{why}. `all` names them all"))?;
+        Ok(IndexOrAll(Some(index)))
     }
 }
 

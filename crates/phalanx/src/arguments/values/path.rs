@@ -65,10 +65,13 @@ pub(crate) fn below_home(path: &Path) -> Option<&Path> {
 
 /// The word with the home directory expanded, unless a file has that very name.
 pub(crate) fn at_home(word: &OsString) -> OsString {
-    let rest = below_home(word.as_ref()).filter(|_| !Path::new(word).exists());
-    std::env::home_dir()
-        .zip(rest)
-        .map_or_else(|| word.clone(), |(home, rest)| whole(&home, rest, word.as_ref()).into())
+    if let Some(rest) = below_home(word.as_ref())
+        && !Path::new(word).exists()
+        && let Some(home) = std::env::home_dir()
+    {
+        return whole(&home, rest, word.as_ref()).into();
+    }
+    word.clone()
 }
 
 /// Joins them, and keeps the slash with which the written path names a directory.

@@ -91,7 +91,10 @@ fn exact(text: &str, units: &Units) -> Option<u64> {
     let whole = if is_grouped { whole.replace([',', '_'], "") } else { whole.to_owned() };
     let fraction = fraction.trim_end_matches('0');
     let is_plain = whole.ends_with(|last: char| last.is_ascii_digit()) && fraction.len() <= power;
-    format!("{whole}{fraction:0<power$}").parse().ok().filter(|_| is_plain)
+    if !is_plain {
+        return None;
+    }
+    format!("{whole}{fraction:0<power$}").parse().ok()
 }
 
 /// Parses a positive duration: `2s`, `500ms`, `1.5m`, `1m30s`, `2 days`.

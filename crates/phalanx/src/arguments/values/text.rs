@@ -8,7 +8,7 @@ pub(crate) fn unquoted(text: &str) -> &str {
     let between = |quote: char| {
         let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
         // Other quotes belong to the items of a list.
-        (!inner.contains(quote)).then_some(inner)
+        if inner.contains(quote) { None } else { Some(inner) }
     };
     between('"').or_else(|| between('\'')).unwrap_or(text)
 }

@@ -22,7 +22,8 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         None => "no suggestion waits for you",
     };
     let entry = pending_changes.choose(chosen, |board, entry| board.waits_for_me(entry, unix_now()), none)?;
-    let (now, me) = (unix_now(), pending_changes.board().me());
+    let now = unix_now();
+    let me = pending_changes.board().me();
     require_open(&entry)?;
     if entry.has_consent() && entry.approved().contains(&me) {
         terminal::say(&format!(
@@ -33,8 +34,10 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         pending_changes.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
     }
-    if chosen.yes {
-        chosen.id.iter().for_each(|digits| consent::warn_if_short(digits));
+    if chosen.yes
+        && let Some(digits) = &chosen.id
+    {
+        consent::warn_if_short(digits);
     }
     pending_changes.require_current_lock_for(entry.content())?;
     pending_changes
@@ -62,7 +65,8 @@ pub(in crate::command) fn waiting<'a>(
         .into_iter()
         .filter(|entry| is_meant(entry) && all.board().waits_for_me(entry, unix_now()));
     let check = |entry: &Entry| {
-        let (pending_changes, id) = (PendingChanges::open(&approver.node)?, entry.id);
+        let pending_changes = PendingChanges::open(&approver.node)?;
+        let id = entry.id;
         pending_changes.require_current_lock_for(entry.content())?;
         pending_changes
             .board()
@@ -91,7 +95,8 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
 
 /// Withdraws this operator's own suggestion, or its invitation.
 pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
-    let (mut pending_changes, chosen) = (PendingChanges::open(&arguments.node)?, &arguments.chosen);
+    let mut pending_changes = PendingChanges::open(&arguments.node)?;
+    let chosen = &arguments.chosen;
     let fits = |board: &Board, entry: &Entry| screen::is_open(entry) && entry.author == board.me();
     let has_only_invitation = PendingInvitation::unused(&pending_changes.stored).is_some()
         && !pending_changes.board().entries().iter().any(|entry| fits(pending_changes.board(), entry));
@@ -123,15 +128,17 @@ fn say_no(
     arguments: &Decline,
 ) -> anyhow::Result<ExitCode> {
     let yes = arguments.chosen.yes;
-    let (id, me) = (entry.id, pending_changes.board().me());
+    let id = entry.id;
+    let me = pending_changes.board().me();
     if entry.said(Kind::Decline).contains(&me) {
         terminal::say(&format!("You have declined {id} already."))?;
         return Ok(ExitCode::SUCCESS);
     }
     require_open(entry)?;
-    let (verb, question) = match entry.author == me {
-        true => ("withdraw", "Withdraw it, for all operators and for good?"),
-        false => ("decline", "Decline it for good?"),
+    let (verb, question) = if entry.author == me {
+        ("withdraw", "Withdraw it, for all operators and for good?")
+    } else {
+        ("decline", "Decline it for good?")
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
@@ -146,13 +153,16 @@ fn say_no(
     pending_changes.stored.drop_held_signatures(id);
     drop(claim);
     let after = pending_changes.board().entry(id).context("the suggestion is gone")?;
-    terminal::say(&match screen::is_open(after) {
-        true => "\nYou have declined it, and this node signs nothing for it. Enough others can still carry it out.".to_owned(),
-        false if after.needed.count > after.said(Kind::Approval).len() => format!("\nIt is {}.", after.state_text(unix_now())),
-        false => format!(
+    terminal::say(&if screen::is_open(after) {
+        "\nYou have declined it, and this node signs nothing for it. Enough others can still carry it out."
+            .to_owned()
+    } else if after.needed.count > after.said(Kind::Approval).len() {
+        format!("\nIt is {}.", after.state_text(unix_now()))
+    } else {
+        format!(
             "\nIt is {}, but it had enough approvals, so the nodes may complete it all the same. See `phalanx changes`.",
             after.state_text(unix_now())
-        ),
+        )
     })?;
     pending_changes.warn_unless_running();
     Ok(ExitCode::SUCCESS)

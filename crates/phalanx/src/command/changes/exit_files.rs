@@ -104,7 +104,8 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
 
 /// Writes the files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion of those that still lack.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
-    let (flags, directory) = (&arguments.common, &*arguments.directory);
+    let flags = &arguments.common;
+    let directory = &*arguments.directory;
     let mut pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
     let named = suggest::keys(&pending_changes, &arguments.validators, Some(&chain))?;
@@ -194,19 +195,20 @@ fn combine(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
 ) -> anyhow::Result<Option<Vec<(GroupKey, SignedVoluntaryExit)>>> {
-    let (id, me, secret) = (entry.id, pending_changes.board().me(), own_key(pending_changes)?);
+    let id = entry.id;
+    let me = pending_changes.board().me();
+    let secret = own_key(pending_changes)?;
     if entry.content().recipient() != Some(&secret.recipient()) {
         bail!("the key of suggestion {id} is lost. Run `phalanx retract {id}`, and then this command again");
     }
     if entry.signatures().count() + 1 < entry.needed.count {
         return Ok(None);
     }
-    let (own, exits, spec) = (
-        pending_changes.stored.held_signatures(id)?,
-        entry.content().exits_to_sign(&pending_changes.lock),
-        spec(pending_changes)?,
-    );
-    let (mut opened, mut wrong) = (Vec::new(), BTreeSet::new());
+    let own = pending_changes.stored.held_signatures(id)?;
+    let exits = entry.content().exits_to_sign(&pending_changes.lock);
+    let spec = spec(pending_changes)?;
+    let mut opened = Vec::new();
+    let mut wrong = BTreeSet::new();
     for (operator, envelope) in
         entry.signatures().filter(|(operator, _)| *operator != me).chain([(me, &own[..])])
     {

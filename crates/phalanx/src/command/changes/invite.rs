@@ -24,7 +24,9 @@ const OPENING: Duration = Duration::from_secs(30);
 pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
     let Invited { mut pending_changes, pending, example } = Invited::open(flags, replaces)?;
     let after = example.new_definition(&pending_changes.lock)?;
-    if let Some(line) = pending.line.as_ref().filter(|_| pending.suggestion.is_none()) {
+    if let Some(line) = &pending.line
+        && pending.suggestion.is_none()
+    {
         if let Some(gain) =
             after.and_then(|after| screen::gained_safety(&pending_changes.lock.definition, &after))
         {
@@ -194,7 +196,7 @@ fn joined(
 }
 
 fn invitation(line: &str, expires: u32, has_picture: bool) -> String {
-    let picture = has_picture.then(|| terminal::qr_code(line)).flatten();
+    let picture = if has_picture { terminal::qr_code(line) } else { None };
     format!(
         "{}The invitation:\n{line}\n\nSend it to the newcomer, in a way that nobody else reads. It serves one machine, and expires \
          at {}.\nKeep your node running. The newcomer pastes the invitation into:\n  phalanx up --beacon-node http://…",

@@ -47,7 +47,8 @@ impl Nicknames {
     pub(in crate::command) fn apply(&self, text: &str) -> String {
         const WORD: &str = "operator ";
         let lower = text.to_ascii_lowercase();
-        let (mut named, mut done) = (String::new(), 0);
+        let mut named = String::new();
+        let mut done = 0;
         for (start, _) in lower.match_indices(WORD) {
             if start < done {
                 continue;

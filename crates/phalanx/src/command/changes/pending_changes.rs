@@ -44,7 +44,8 @@ pub(super) struct PendingChanges<'a> {
 
 impl<'a> PendingChanges<'a> {
     pub(super) fn open(node: &'a NodeFiles) -> anyhow::Result<PendingChanges<'a>> {
-        let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
+        let lock = Arc::new(node.lock()?);
+        let key = cluster_files::load_key(&node.private_key_file)?;
         ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
         let stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
         Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, operators: OnceLock::new() })
@@ -55,7 +56,8 @@ impl<'a> PendingChanges<'a> {
     }
 
     pub(super) fn ledger(&self) -> LedgerControl {
-        let (data, lock_hash) = (self.node.data(), self.lock.lock_hash);
+        let data = self.node.data();
+        let lock_hash = self.lock.lock_hash;
         LedgerControl { data, lock_hash, clock: None, is_node_stopped: false }
     }
 
@@ -114,12 +116,16 @@ impl<'a> PendingChanges<'a> {
 
     /// Why the node takes no part in suggestions now, if so.
     pub(super) fn absence(&self) -> Option<String> {
-        (!self.is_node_running())
-            .then(|| before_first_epoch(self.node).unwrap_or_else(|| NOT_RUNNING.to_owned()))
+        if self.is_node_running() {
+            return None;
+        }
+        Some(before_first_epoch(self.node).unwrap_or_else(|| NOT_RUNNING.to_owned()))
     }
 
     pub(super) fn warn_unless_running(&self) {
-        self.absence().inspect(|why| eprintln!("warning: {why}"));
+        if let Some(why) = self.absence() {
+            eprintln!("warning: {why}");
+        }
     }
 
     /// Refuses to begin or approve anything for a lock whose successor is made.
@@ -226,8 +232,8 @@ pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String>
 
 /// The digits that name a suggestion. A script has to give more of them.
 pub(in crate::command) fn prefix(id: &str, is_unattended: bool) -> anyhow::Result<String> {
-    let (prefix, least) =
-        (id.trim().trim_start_matches("0x").to_lowercase(), if is_unattended { DIGITS.1 } else { DIGITS.0 });
+    let prefix = id.trim().trim_start_matches("0x").to_lowercase();
+    let least = if is_unattended { DIGITS.1 } else { DIGITS.0 };
     ensure!(
         (least..=64).contains(&prefix.len()) && prefix.bytes().all(|digit| digit.is_ascii_hexdigit()),
         "name the suggestion by at least {least} of its hex digits, as `phalanx changes` lists them"

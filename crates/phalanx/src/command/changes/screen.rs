@@ -27,9 +27,10 @@ pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String
         ("expires", terminal::deadline(entry.suggestion.expires)),
         (
             "needs",
-            match needed.count == needed.operators.len() {
-                true => names(&needed.operators),
-                false => format!("{} of the {} operators", needed.count, needed.operators.len()),
+            if needed.count == needed.operators.len() {
+                names(&needed.operators)
+            } else {
+                format!("{} of the {} operators", needed.count, needed.operators.len())
             },
         ),
     ];
@@ -80,7 +81,8 @@ pub(super) fn is_open(entry: &Entry) -> bool {
 
 /// Two lines for each suggestion. Those that begin with the same digits are named in full.
 pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
-    let (now, all) = (unix_now(), board.entries());
+    let now = unix_now();
+    let all = board.entries();
     let lines = |entry: &&Entry| {
         let short = entry.id.to_string();
         let has_twin = all.iter().any(|other| other.id != entry.id && other.id.to_string() == short);
@@ -103,7 +105,8 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
 
 /// Who leaves and who joins, and what that does to the threshold. `after` is the definition of the new lock.
 pub(in crate::command) fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
-    let (before, mut lines) = (&lock.definition, Vec::new());
+    let before = &lock.definition;
+    let mut lines = Vec::new();
     let peer_names = net::peers::names(&before.nodes().unwrap_or_default(), &[]);
     let mut next = 0_u8;
     for (position, peer_name) in (0..=u8::MAX).zip(&peer_names) {
@@ -119,9 +122,10 @@ pub(in crate::command) fn operators(lock: &Lock, content: &Content, after: &Defi
         next = next.saturating_add(1);
     }
     for (position, newcomer) in content.newcomers(lock) {
-        let place = match newcomer.addresses.is_empty() {
-            true => "without an open port".to_owned(),
-            false => format!("at {}", newcomer.addresses.join(", ")),
+        let place = if newcomer.addresses.is_empty() {
+            "without an open port".to_owned()
+        } else {
+            format!("at {}", newcomer.addresses.join(", "))
         };
         lines.push(format!("a newcomer joins as {}, {place}", OperatorName::at(position.0)));
     }
@@ -142,15 +146,21 @@ pub(super) fn signers(before: &Definition, after: &Definition) -> Vec<String> {
 
 /// What more operators are worth; `None` unless there are more.
 pub(super) fn gained_safety(before: &Definition, after: &Definition) -> Option<String> {
-    let (old, new) = (before.operators.len(), after.operators.len());
-    let (faults, survived) = (qbft::faults(new), count(qbft::faults(new), "faulty node"));
-    (new > old).then(|| match faults > qbft::faults(old) {
-        true => format!("{new} nodes survive {survived}, instead of {}", qbft::faults(old)),
-        false => format!(
+    let old = before.operators.len();
+    let new = after.operators.len();
+    let faults = qbft::faults(new);
+    let survived = count(qbft::faults(new), "faulty node");
+    if new <= old {
+        return None;
+    }
+    Some(if faults > qbft::faults(old) {
+        format!("{new} nodes survive {survived}, instead of {}", qbft::faults(old))
+    } else {
+        format!(
             "{new} nodes survive {survived}, exactly as {old} can, and more machines can fail: it takes {} nodes to survive {}",
             3 * (faults + 1) + 1,
             faults + 1
-        ),
+        )
     })
 }
 
@@ -161,14 +171,16 @@ pub(super) fn lost_margin(before: &Definition, after: &Definition) -> Option<Str
         0 => "afterwards any one failure stops it".to_owned(),
         fewer => format!("afterwards only without {fewer}"),
     };
-    (spare(after) < spare(before)).then(|| {
-        format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node"))
-    })
+    if spare(after) >= spare(before) {
+        return None;
+    }
+    Some(format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node")))
 }
 
 /// A warning for each party that holds the validators' whole keys after a change of the operators.
 pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
-    let (old, new) = (before.nodes().unwrap_or_default(), after.nodes().unwrap_or_default());
+    let old = before.nodes().unwrap_or_default();
+    let new = after.nodes().unwrap_or_default();
     let stays =
         |peer: &PeerIndex| new.iter().any(|node| node.public_key == old[usize::from(peer.0)].public_key);
     let (staying, leaving): (BTreeSet<_>, BTreeSet<_>) =
@@ -203,24 +215,24 @@ pub(super) fn pending_exits(
     let line = |(key, exit): &(GroupKey, SignedVoluntaryExit)| {
         format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
     };
-    let fate = match are_carried {
-        true => {
-            "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
-        }
-        false => "deletes when its new key shares begin",
+    let fate = if are_carried {
+        "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
+    } else {
+        "deletes when its new key shares begin"
     };
-    (!exits.is_empty()).then(|| {
-        format!(
-            "you have signed {}, which your node {fate}:{}",
-            count(exits.len(), "pending exit"),
-            exits.iter().map(line).collect::<String>()
-        )
-    })
+    if exits.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "you have signed {}, which your node {fate}:{}",
+        count(exits.len(), "pending exit"),
+        exits.iter().map(line).collect::<String>()
+    ))
 }
 
 /// What all operators and the newcomer compare; `None` without a newcomer. It takes a third of a second.
 pub(super) fn number(lock: &Lock, entry: &Entry) -> Option<String> {
-    (!entry.content().newcomers(lock).is_empty()).then(|| fingerprint(&entry.id.0))
+    if entry.content().newcomers(lock).is_empty() { None } else { Some(fingerprint(&entry.id.0)) }
 }
 
 /// The number, with what to do with it.

@@ -58,7 +58,8 @@ pub(super) fn submit<'a>(
     check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<CheckedChange>,
 ) -> anyhow::Result<CheckedSuggestion<'a>> {
     pending_changes.require_current_lock_for(&content)?;
-    let (mut draft, now) = (pending_changes.board().clone(), unix_now());
+    let mut draft = pending_changes.board().clone();
+    let now = unix_now();
     let suggestion = draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this")?;
     let entry = draft.entry(suggestion.id()).context("the suggestion is gone")?;
     draft.check_conflicts(entry.content(), Some(entry.id), now).context("cannot suggest this")?;
@@ -91,13 +92,14 @@ fn fee_recipient<'a>(
     ensure!(address != Some(Address::ZERO), "no one controls the zero address, so the fees would be lost");
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let has_index = named.iter().any(|one| matches!(one, Named::Index(_)));
-    let chain = has_index.then(|| consent::chain(&pending_changes, &flags.approver)).transpose()?;
+    let chain = if has_index { Some(consent::chain(&pending_changes, &flags.approver)?) } else { None };
     let keys: Vec<GroupKey> = keys(&pending_changes, named, chain.as_ref())?.into_iter().collect();
     let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
     let change = fees.change(&keys, address, gas_limit)?;
     let review = fees.review(&change, address.is_some())?;
     fees.require_difference(&change)?;
-    let (positions, mut groups) = (positions(&pending_changes), BTreeMap::<_, BTreeSet<u32>>::new());
+    let positions = positions(&pending_changes);
+    let mut groups = BTreeMap::<_, BTreeSet<u32>>::new();
     for message in &change.messages {
         let group = groups.entry((message.fee_recipient, message.gas_limit)).or_default();
         group.extend(positions.get(&GroupKey(message.pubkey)));
@@ -118,7 +120,8 @@ fn fee_recipient<'a>(
 fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<CheckedSuggestion<'a>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
-    let (keys, positions) = (keys(&pending_changes, named, Some(&chain))?, positions(&pending_changes));
+    let keys = keys(&pending_changes, named, Some(&chain))?;
+    let positions = positions(&pending_changes);
     let able =
         exit::able(&pending_changes.lock, &chain, |key| named.is_empty() || keys.contains(key), false)?;
     let validators =
@@ -169,7 +172,8 @@ fn more_validators(
         Some((withdrawal, fees.holding().get(&validator.group_key)?.fee_recipient))
     };
     let mut pairs: BTreeSet<_> = pending_changes.lock.validators.iter().enumerate().map(pair).collect();
-    let only = pairs.pop_first().flatten().filter(|_| pairs.is_empty()).context(
+    let only = if pairs.len() == 1 { pairs.pop_first().flatten() } else { None };
+    let only = only.context(
         "the cluster's validators have different addresses, so name those of the new ones with --withdrawal-address and \
          --fee-recipient-address",
     )?;
@@ -185,7 +189,8 @@ fn more_validators(
 
 /// If leaving operators have to help and none is named, this one is the first: its node is known to work.
 fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
-    let (definition, me) = (&pending_changes.lock.definition, pending_changes.board().me().0);
+    let definition = &pending_changes.lock.definition;
+    let me = pending_changes.board().me().0;
     let remaining = definition.operators.len().saturating_sub(leaving.len());
     let mut helping = helping.to_vec();
     if helping.is_empty() {

@@ -103,7 +103,10 @@ pub(in crate::command) fn paid(addresses: &ValidatorAddresses) -> String {
 }
 
 fn rest(count: usize) -> Option<String> {
-    (count > MAX_LISTED).then(|| format!("  and {} more; --json has them all", count - MAX_LISTED))
+    if count <= MAX_LISTED {
+        return None;
+    }
+    Some(format!("  and {} more; --json has them all", count - MAX_LISTED))
 }
 
 fn row(what: &str, value: impl Display) -> String {

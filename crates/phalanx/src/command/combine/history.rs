@@ -27,7 +27,8 @@ pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Known> 
     let ledgers: Vec<PathBuf> =
         nodes.iter().map(|node| node.join(names::LEDGER)).filter(|path| path.exists()).collect();
     warn_of_unseen(lock, ledgers.len())?;
-    let (mut known, mut replaced_after) = (Vec::new(), None);
+    let mut known = Vec::new();
+    let mut replaced_after = None;
     for ledger in &ledgers {
         let ledger = Ledger::open(SqliteStore::open_unowned(ledger)?)?;
         replaced_after = replaced_after.or(ledger.handover().map(|handover| handover.last_epoch));
@@ -46,7 +47,8 @@ fn has_signed(history: &Interchange) -> bool {
 }
 
 fn warn_of_unseen(lock: &Lock, ledgers: usize) -> anyhow::Result<()> {
-    let (nodes, threshold) = (lock.definition.operators.len(), usize::try_from(lock.definition.threshold)?);
+    let nodes = lock.definition.operators.len();
+    let threshold = usize::try_from(lock.definition.threshold)?;
     let missing = (nodes + 1).saturating_sub(threshold + ledgers);
     if missing > 0 {
         eprintln!(

@@ -91,15 +91,16 @@ pub(in crate::command) fn backups_first(
     nodes: &[NodeState],
     lacking: &[OperatorName],
 ) -> Option<String> {
-    (allows_payment(advised) && !lacking.is_empty()).then(|| {
-        format!(
-            "{}\nBACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
-             None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
-             If the key shares are backed up in another way, as in a remote signer, ask `phalanx deposit check --without-backups`.",
-            nodes_text(nodes),
-            setup::joining::listed(lacking)
-        )
-    })
+    if !allows_payment(advised) || lacking.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{}\nBACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
+         None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
+         If the key shares are backed up in another way, as in a remote signer, ask `phalanx deposit check --without-backups`.",
+        nodes_text(nodes),
+        setup::joining::listed(lacking)
+    ))
 }
 
 /// What comes before any text that allows a payment, if the nodes of these operators tell nothing of backups, as other programs do.
@@ -107,12 +108,13 @@ pub(in crate::command) fn untold_backups(
     advised: &Result<Advice, Obstacle>,
     untold: &[OperatorName],
 ) -> String {
-    match allows_payment(advised) && !untold.is_empty() {
-        true => format!(
+    if allows_payment(advised) && !untold.is_empty() {
+        format!(
             "Before anybody pays, have {} confirm a backup of the key shares.\n",
             setup::joining::listed(untold)
-        ),
-        false => String::new(),
+        )
+    } else {
+        String::new()
     }
 }
 
@@ -150,12 +152,13 @@ fn untold_nodes(nodes: &[NodeState]) -> Vec<String> {
 
 /// Keeps the reader from believing that all beacon nodes have confirmed what perhaps only one has told.
 fn problems_text(problems: &[String]) -> Option<String> {
-    (!problems.is_empty()).then(|| {
-        format!(
-            "Not all beacon nodes have confirmed this ({}). Unless you trust the others, fix that and ask again.",
-            terminal::one_line(&problems.join("; "))
-        )
-    })
+    if problems.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "Not all beacon nodes have confirmed this ({}). Unless you trust the others, fix that and ask again.",
+        terminal::one_line(&problems.join("; "))
+    ))
 }
 
 /// What to do if all is in order except for the deposits of the lock.
@@ -184,9 +187,10 @@ fn no_deposit_text(advice: &Advice, nodes: &[NodeState], problems: &[String]) ->
 fn top_ups(advice: &Advice) -> Vec<String> {
     let mut lines = Vec::new();
     for top_up in &advice.top_ups {
-        let when = match top_up.is_registered {
-            true => "Unless somebody has just done so",
-            false => "When its first deposit has left the queue",
+        let when = if top_up.is_registered {
+            "Unless somebody has just done so"
+        } else {
+            "When its first deposit has left the queue"
         };
         lines.push(format!(
             "Validator {} has {} ETH with what is queued, which is not sure to activate it. {when}, add {} ETH in one deposit.",
@@ -211,7 +215,8 @@ fn top_ups(advice: &Advice) -> Vec<String> {
 }
 
 fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> anyhow::Result<Vec<String>> {
-    let (place, count) = (provide_files(advice, lock, data)?, advice.unpaid.len());
+    let place = provide_files(advice, lock, data)?;
+    let count = advice.unpaid.len();
     let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
     let network = lock.definition.network().map_or_else(|| "the chain".into(), |network| network.name);
     let launchpad = lock.definition.network().and_then(|network| network.launchpad());
@@ -223,9 +228,10 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
         _ => "Unless somebody has just sent them, one operator can make the deposits now, once",
     };
     let (first, further) = advice.amounts.split_first().context("no deposit activates a validator")?;
-    let (pools, how) = match network == cluster::network::REHEARSAL.name {
-        true => ("", format!("run `{}`", crate::command::rehearsal::payment(&file(*first), data))),
-        false => (POOLS, format!("give {} to the launchpad of {network}{launchpad}", file(*first))),
+    let (pools, how) = if network == cluster::network::REHEARSAL.name {
+        ("", format!("run `{}`", crate::command::rehearsal::payment(&file(*first), data)))
+    } else {
+        (POOLS, format!("give {} to the launchpad of {network}{launchpad}", file(*first)))
     };
     let whom = if count == 1 { "1 validator".to_owned() } else { format!("each of {count} validators") };
     let mut lines = vec![format!("\n{pools}{who}:\n{how}.\nIt pays {} ETH for {whom}.", eth(*first))];

@@ -47,7 +47,9 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);
     let withheld = advice::backups_first(&advised, &nodes, &view.with_backup(&lock, Some(false)));
-    if let Some(text) = withheld.filter(|_| !arguments.without_backups) {
+    if let Some(text) = withheld
+        && !arguments.without_backups
+    {
         say(&text)?;
         return Ok(ExitCode::FAILURE);
     }

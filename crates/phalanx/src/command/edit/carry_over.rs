@@ -51,7 +51,8 @@ fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<
 
 /// Every operator starts with a new directory, so no peer would know the list of builders unless it is copied.
 fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
-    let (from, to) = (old.path(names::BUILDERS), new.path(names::BUILDERS));
+    let from = old.path(names::BUILDERS);
+    let to = new.path(names::BUILDERS);
     if from.exists() && !to.exists() {
         directory::replace_file(&to, &std::fs::read(from)?, 0o644)?;
     }

@@ -51,7 +51,9 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         !arguments.from.contains(path)
             && notes.is_dropped(&GroupKey(partial.public_key), partial.signed_exit.message.epoch)
     };
-    if let Some((path, partial)) = partials.iter().find(is_dropped).filter(|_| !arguments.dry_run) {
+    if let Some((path, partial)) = partials.iter().find(is_dropped)
+        && !arguments.dry_run
+    {
         bail!(
             "nothing was published: {} is for validator {}, whose exit you have dropped. Take its files out of the directory, or name \
              them with --from if you want this exit after all",
@@ -67,7 +69,8 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         let combined = combined.map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)));
         let verified = kept.iter().map(|(path, exit)| verify(&chain, &keys, path, *exit));
         let complete = all_or_none(combined.chain(verified))?;
-        let (count, mut refused) = (complete.len(), 0);
+        let count = complete.len();
+        let mut refused = 0;
         for (key, exit) in complete {
             // A validator that cannot exit yet does not affect the others.
             if let Err(error) = publish(&arguments, &chain, key, exit).await {
@@ -87,7 +90,8 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
 fn all_or_none(
     exits: impl Iterator<Item = anyhow::Result<(GroupKey, SignedVoluntaryExit)>>,
 ) -> anyhow::Result<BTreeMap<GroupKey, SignedVoluntaryExit>> {
-    let (mut good, mut has_failed) = (BTreeMap::new(), false);
+    let mut good = BTreeMap::new();
+    let mut has_failed = false;
     for exit in exits {
         has_failed |= exit.is_err();
         good.extend(exit.inspect_err(|error| eprintln!("error: {}", terminal::in_full(error))));
@@ -113,8 +117,8 @@ fn verify(
     path: &Path,
     exit: SignedVoluntaryExit,
 ) -> anyhow::Result<(GroupKey, SignedVoluntaryExit)> {
-    let (index, signing_root) =
-        (exit.message.validator_index, Signed::Exit(exit.message).signing_root(&chain.spec));
+    let index = exit.message.validator_index;
+    let signing_root = Signed::Exit(exit.message).signing_root(&chain.spec);
     let Some((&key, _)) = chain.validators.iter().find(|(_, known)| known.index == index) else {
         bail!("{}: validator {index} is not of this cluster", path.display());
     };

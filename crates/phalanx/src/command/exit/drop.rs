@@ -24,7 +24,8 @@ use crate::terminal;
 /// for an index that the node has no exit of.
 pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     // In a directory that is no node's, a note would be a false comfort.
-    let (lock, data) = (Arc::new(arguments.node.lock()?), arguments.node.data());
+    let lock = Arc::new(arguments.node.lock()?);
+    let data = arguments.node.data();
     // The copies go first, because a switch may put them in the place of the originals at any moment.
     let stores = [LockRotation::of(&data).exits(), ExitStore::partial(&data), ExitStore::complete(&data)];
     stores.iter().try_for_each(ExitStore::require_readable)?;
@@ -42,7 +43,8 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     for (key, exit) in known.iter().filter(|(key, _)| keys.contains(key)) {
         pending.note_dropped(key, exit.epoch)?;
     }
-    let (partial, complete) = (&discard(copies)? | &discard(pending)?, discard(complete)?);
+    let partial = &discard(copies)? | &discard(pending)?;
+    let complete = discard(complete)?;
     let line = |what: &str, exit: &VoluntaryExit| {
         format!("validator {}: {what} for epoch {} is dropped", exit.validator_index, exit.epoch)
     };

@@ -108,7 +108,8 @@ pub(super) struct Exits {
 
 /// Reads a file of complete exits, or else of partial ones.
 fn read(path: &Path) -> anyhow::Result<Exits> {
-    let (file, mut exits) = (partials::bytes(path, MAX_BYTES)?, Exits::default());
+    let file = partials::bytes(path, MAX_BYTES)?;
+    let mut exits = Exits::default();
     let paths = || std::iter::repeat(path.to_owned());
     match Format::of(&file) {
         Some(Format::COMPLETE_EXIT) => {
@@ -128,9 +129,10 @@ pub(super) fn read_all(files: &[PathBuf], directory: Option<&Path>) -> anyhow::R
         let found = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let (found, others): (Vec<PathBuf>, Vec<PathBuf>) = found.partition(|path| is_partial_exit(path));
         for path in others.iter().filter(|path| name_of(path).ends_with(".json") && !files.contains(path)) {
-            let why = match path.is_file() && read(path).is_ok_and(|exits| !exits.complete.is_empty()) {
-                true => KEPT_FOR_LATER,
-                false => "partial exits are named exit-*-share*.json",
+            let why = if path.is_file() && read(path).is_ok_and(|exits| !exits.complete.is_empty()) {
+                KEPT_FOR_LATER
+            } else {
+                "partial exits are named exit-*-share*.json"
             };
             eprintln!("{}", crate::terminal::one_line(&format!("{} is left out: {why}", path.display())));
         }

@@ -44,7 +44,8 @@ struct Signer {
 
 /// Lists the cluster's validators, and who has signed their exits.
 pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
-    let (lock, runtime) = (arguments.node.lock()?, runtime()?);
+    let lock = arguments.node.lock()?;
+    let runtime = runtime()?;
     let mut exits: BTreeMap<GroupKey, OpenExit> = BTreeMap::new();
     for (_, partial) in file::read_all(&[], arguments.from_dir.as_deref())?.partial {
         let signers = &mut exits.entry(GroupKey(partial.public_key)).or_default().signers;
@@ -62,9 +63,10 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
             Err(error) => eprintln!("warning: only the running node knows who has signed: {error}"),
         }
     }
-    let facts = match chain.validators.len() < lock.validators.len() {
-        true => runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock))),
-        false => chain.facts(),
+    let facts = if chain.validators.len() < lock.validators.len() {
+        runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock)))
+    } else {
+        chain.facts()
     };
     let record = if arguments.from_dir.is_none() {
         super::record::read(&arguments.node)

@@ -15,7 +15,8 @@ pub(in crate::command) fn able(
     is_named: impl Fn(&GroupKey) -> bool,
     can_wait: bool,
 ) -> anyhow::Result<Vec<(GroupKey, ValidatorIndex)>> {
-    let (mut able, mut left_out) = (Vec::new(), Vec::new());
+    let mut able = Vec::new();
+    let mut left_out = Vec::new();
     for key in lock.validators.iter().map(|validator| validator.group_key).filter(is_named) {
         let known = chain.validators.get(&key).ok_or_else(|| "is not on the chain yet".to_owned());
         match known.and_then(|known| obstacle(known, chain, can_wait).map_or(Ok(known.index), Err)) {
@@ -108,12 +109,13 @@ fn obstacle(validator: &Validator, chain: &ChainView, can_wait: bool) -> Option<
         }
         ActiveOngoing => {
             let first = validator.activation_epoch?.0.saturating_add(chain.spec.shard_committee_period);
-            (first > chain.epoch().0 && !can_wait).then(|| {
-                format!(
-                    "is too young: the chain accepts its exit from epoch {first} on. Sign then, or now with \
-                     `phalanx exit sign --output-dir`"
-                )
-            })
+            if first <= chain.epoch().0 || can_wait {
+                return None;
+            }
+            Some(format!(
+                "is too young: the chain accepts its exit from epoch {first} on. Sign then, or now with \
+                 `phalanx exit sign --output-dir`"
+            ))
         }
     }
 }

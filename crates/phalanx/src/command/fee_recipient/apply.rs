@@ -69,7 +69,8 @@ fn gather(
     keys: &KeyTable,
     lock: &Lock,
 ) -> anyhow::Result<(Gathered<ValidatorRegistration>, BTreeMap<PublicKeyBytes, u64>)> {
-    let (mut gathered, mut as_of) = (Gathered::new(), BTreeMap::new());
+    let mut gathered = Gathered::new();
+    let mut as_of = BTreeMap::new();
     for path in files {
         let partial = PartialRegistrations::read(path)?;
         let signed = partial.registrations.iter().map(|signed| (signed.message, signed.signature)).collect();

@@ -79,7 +79,8 @@ pub(super) fn require_kept_recipients(
     let missing = holding.missing_changes(paid);
     for message in messages {
         let Some(as_of) = as_of.get(&message.pubkey) else { continue };
-        let (key, known) = (message.pubkey, holding.known(message.pubkey)?);
+        let key = message.pubkey;
+        let known = holding.known(message.pubkey)?;
         if known.timestamp > *as_of && known.fee_recipient != message.fee_recipient {
             bail!(
                 "this change of the gas limit would take the fees of {key} from {} back to {}: the operator who began it lacked \
@@ -108,9 +109,11 @@ pub(super) fn first_return<'a>(
     holding: &Holding,
     paid: &LastPaid,
 ) -> Option<&'a ValidatorRegistration> {
-    let (in_lock, missing) = (fees::in_lock(lock), holding.missing_changes(paid));
+    let in_lock = fees::in_lock(lock);
+    let missing = holding.missing_changes(paid);
     messages.iter().find(|message| {
-        let (key, address) = (GroupKey(message.pubkey), message.fee_recipient);
+        let key = GroupKey(message.pubkey);
+        let address = message.fee_recipient;
         let Some(known) = holding.of(message) else { return false };
         let mut former = paid.validators.get(&key).into_iter().flat_map(|one| &one.former_recipients);
         let was_paid = address == known.fee_recipient

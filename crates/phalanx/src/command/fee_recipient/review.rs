@@ -69,7 +69,8 @@ impl<'a> Fees<'a> {
             );
         }
         let wanted = if named.is_empty() { self.holding().keys().copied().collect() } else { named.to_vec() };
-        let (now, mut change) = (store::clock::unix_now(), Change::default());
+        let now = store::clock::unix_now();
+        let mut change = Change::default();
         for key in wanted {
             let known = self.holding.known(key.0)?;
             change.messages.push(ValidatorRegistration {
@@ -88,7 +89,8 @@ impl<'a> Fees<'a> {
 
     /// Refuses a change that must not be signed. An operator that `names_address` itself means it, also if it is a former one.
     pub(in crate::command) fn review(&self, change: &Change, names_address: bool) -> anyhow::Result<Review> {
-        let (Fees { lock, holding, paid }, messages) = (self, &change.messages);
+        let Fees { lock, holding, paid } = self;
+        let messages = &change.messages;
         require_sound(messages, store::clock::unix_now())?;
         require_kept_recipients(messages, &change.fee_recipients_as_of, holding, paid)?;
         let pair = |new: &ValidatorRegistration| Ok((holding.known(new.pubkey)?, *new));
@@ -111,7 +113,7 @@ impl<'a> Fees<'a> {
                 message.pubkey
             )
         });
-        let returning = first_return(messages, lock, holding, paid).filter(|_| !names_address);
+        let returning = if names_address { None } else { first_return(messages, lock, holding, paid) };
         let returning = returning.map(|ValidatorRegistration { pubkey, fee_recipient, .. }| {
             format!(
                 "besides the gas limit, this takes the fees of {pubkey} back to the former address {}. Ask the operator who \

@@ -59,7 +59,9 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
         }
     };
     words.insert(0, "suggest".to_owned());
-    words.extend(answer.yes.then(|| "--yes".to_owned()));
+    if answer.yes {
+        words.push("--yes".to_owned());
+    }
     let mut files = ExitFilesFound::default();
     let clusters = resolve(&answer.choice, &words)?;
     let (drafts, outcome) = examine(&clusters, |name, command| {
@@ -177,7 +179,8 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
     require_unambiguous(leaving, choice)?;
     let clusters =
         resolve(choice, &["suggest".to_owned(), "replace-operator".to_owned(), word_for(leaving)])?;
-    let (mut outcome, mut invited) = (Outcome::default(), Vec::new());
+    let mut outcome = Outcome::default();
+    let mut invited = Vec::new();
     for (at, (name, command)) in clusters.iter().enumerate() {
         let opened = match command {
             Ok(Command::Suggest(suggest))
@@ -227,17 +230,14 @@ pub(super) fn approve(
         "--yes needs the suggestions' digits, so that it answers no other one"
     );
     let prefixes = ids.iter().map(|id| changes::prefix(id, true)).collect::<anyhow::Result<Vec<_>>>()?;
-    prefixes
-        .iter()
-        .min_by_key(|prefix| prefix.len())
-        .filter(|_| yes)
-        .inspect(|digits| changes::warn_if_short(digits));
+    if yes && let Some(digits) = prefixes.iter().min_by_key(|prefix| prefix.len()) {
+        changes::warn_if_short(digits);
+    }
     let mut unknown = prefixes.clone();
     let mut is_meant = |entry: &change::Entry| {
-        let (hash, has_newcomer) = (
-            entry.id.hex(),
-            matches!(entry.content(), Content::ReplaceOperator { .. } | Content::AddOperators(_)),
-        );
+        let hash = entry.id.hex();
+        let has_newcomer =
+            matches!(entry.content(), Content::ReplaceOperator { .. } | Content::AddOperators(_));
         unknown.retain(|prefix| !hash.starts_with(prefix));
         // A number covers only the suggestions that have a newcomer.
         prefixes.iter().any(|prefix| hash.starts_with(prefix))
@@ -342,17 +342,19 @@ fn decide(
         terminal::say("There is nothing to approve.")?;
         return Ok(outcome);
     }
-    let (mut proposals, mut summaries) = (Vec::new(), Vec::new());
+    let mut proposals = Vec::new();
+    let mut summaries = Vec::new();
     for Examined { cluster, proposal, summary } in examined {
         proposals.push((cluster, proposal));
         summaries.push((cluster, summary));
     }
     changes::print_for_decision(&screen::page(&summaries), !yes)?;
     let numbers: Vec<String> = proposals.iter().filter_map(|(_, proposal)| proposal.number()).collect();
-    let (clusters, number) = (numbers.len(), newcomers::number(numbers));
-    number.iter().try_for_each(|number| {
-        changes::print_for_decision(&format!("\n{}", newcomers::comparison(number, clusters)), !yes)
-    })?;
+    let clusters = numbers.len();
+    let number = newcomers::number(numbers);
+    if let Some(number) = &number {
+        changes::print_for_decision(&format!("\n{}", newcomers::comparison(number, clusters)), !yes)?;
+    }
     match (given, &number) {
         (Some(given), _) => newcomers::require_same(given, number.as_deref())?,
         (None, Some(_)) if yes => {
@@ -368,8 +370,10 @@ fn decide(
     // A habitual "yes" must not do for what cannot be undone, so each such word is asked for.
     let mut words: BTreeMap<&str, usize> = BTreeMap::new();
     proposals.iter().for_each(|(_, proposal)| *words.entry(proposal.word()).or_default() += 1);
-    for (word, number) in words.into_iter().filter(|_| !yes) {
-        terminal::confirm(&format!("{question} {}?", count(number, "suggestion")), word)?;
+    if !yes {
+        for (word, number) in words {
+            terminal::confirm(&format!("{question} {}?", count(number, "suggestion")), word)?;
+        }
     }
     for (name, proposal) in proposals {
         match proposal.commit() {

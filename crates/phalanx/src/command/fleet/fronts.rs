@@ -34,7 +34,8 @@ pub(super) fn each(
     work: impl Fn(&Member) -> anyhow::Result<Row> + Sync,
 ) -> anyhow::Result<Vec<(String, Row)>> {
     let fleet = Fleet::open(&flags.choice.fleet_dir)?;
-    let (members, refusals) = (fleet.members(&flags.choice.clusters)?, rows::refusals(&fleet.members(&[])?));
+    let members = fleet.members(&flags.choice.clusters)?;
+    let refusals = rows::refusals(&fleet.members(&[])?);
     let row = |member: &Member| match refusals.get(&member.name) {
         Some(refusal) => refusal.row(),
         None => work(member).unwrap_or_else(|error| Row::failed("Failed", terminal::in_full(&error))),
@@ -48,7 +49,8 @@ pub(super) fn at_once<C: Sync, T: Send>(
     threads: usize,
     work: impl Fn(&C) -> T + Sync,
 ) -> Vec<(&C, T)> {
-    let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    let next = AtomicUsize::new(0);
+    let done = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -101,7 +103,9 @@ pub(super) fn run_with(
     std::thread::scope(|scope| {
         let listening = scope.spawn(move || {
             let lines = lines.map_while(Result::ok).inspect(|line| {
-                String::from_utf8_lossy(line).strip_prefix("warning: ").into_iter().for_each(&warn);
+                if let Some(warning) = String::from_utf8_lossy(line).strip_prefix("warning: ") {
+                    warn(warning);
+                }
             });
             lines.collect::<Vec<_>>().join(&b'\n')
         });

@@ -18,7 +18,8 @@ use crate::terminal;
 const NUMBERS_AT_ONCE: usize = 4;
 
 pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow::Result<ExitCode> {
-    let (fleet, invitations) = (Fleet::open(fleet_dir)?, newcomers::read_invitations(file)?);
+    let fleet = Fleet::open(fleet_dir)?;
+    let invitations = newcomers::read_invitations(file)?;
     let up = |name: &str, until: Until, number: Option<&str>| -> anyhow::Result<Output> {
         fleet.admit(name)?;
         let words: Vec<_> = ["up".into()]
@@ -31,10 +32,15 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
             &invitations[name],
             Some((until::VARIABLE, until.word())),
             // A ceremony can wait for hours, and its warnings say why.
-            |warning| terminal::warn((until == Until::Keys).then(|| format!("{name}: {warning}"))),
+            |warning| {
+                if until == Until::Keys {
+                    terminal::warn([format!("{name}: {warning}")]);
+                }
+            },
         )
     };
-    let (mut rows, mut numbers) = (Vec::new(), BTreeMap::new());
+    let mut rows = Vec::new();
+    let mut numbers = BTreeMap::new();
     let has_node = |name: &&String| {
         let directory = fleet.member(name).directory;
         directory.join(names::LOCK).exists() && !directory.join(names::SET_UP).exists()
@@ -83,15 +89,20 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         }
         made
     }) {
-        let has_keys = |output: Output| match output.status.success() && has_node(&&(*name).to_owned()) {
-            true => Ok(()),
-            false => Err(fronts::failure(&output)),
+        let has_keys = |output: Output| {
+            if output.status.success() && has_node(&&(*name).to_owned()) {
+                Ok(())
+            } else {
+                Err(fronts::failure(&output))
+            }
         };
         let row = match made.and_then(has_keys) {
             Ok(()) => Row::new(Level::Good, "Has its key shares", Vec::new()),
             Err(error) => Row::failed("Not joined", terminal::in_full(&error)),
         };
-        services.extend((row.level == Level::Good).then(|| format!("phalanx@{name}")));
+        if row.level == Level::Good {
+            services.push(format!("phalanx@{name}"));
+        }
         rows.push(((*name).to_owned(), row));
     }
     let code = rows::show(rows, false)?;

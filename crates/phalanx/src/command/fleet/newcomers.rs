@@ -62,7 +62,8 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
     let starts: Vec<usize> =
         text.to_ascii_uppercase().match_indices(Invitation::PREFIX).map(|(start, _)| start).collect();
     let mut all = BTreeMap::new();
-    let (mut previous, mut previous_start) = (String::new(), 0);
+    let mut previous = String::new();
+    let mut previous_start = 0;
     for (place, start) in starts.iter().copied().enumerate() {
         let refusal = |why: String| (text[..start].matches('\n').count() + 1, why);
         let end = starts.get(place + 1).copied().unwrap_or(text.len());
@@ -76,7 +77,8 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
         if fleet::require_name(name).is_err() || previous.ends_with(name) {
             return Err(refusal("the invitation needs its cluster's name of one word before it".to_owned()));
         }
-        (previous, previous_start) = (invitation.to_string(), start);
+        previous = invitation.to_string();
+        previous_start = start;
         // A reply may quote the same invitation again.
         if all.insert(name.to_owned(), previous.clone()).is_some_and(|earlier| earlier != previous) {
             return Err(refusal("another invitation has the same name".to_owned()));

@@ -27,7 +27,8 @@ const NOT_RESTARTED: &str = "Not restarted";
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<ExitCode> {
-    let (nodes, runtime) = (Node::all(&flags.choice)?, runtime()?);
+    let nodes = Node::all(&flags.choice)?;
+    let runtime = runtime()?;
     let all = nodes.len();
     let mut rows = Vec::new();
     let mut has_failed = false;
@@ -114,7 +115,8 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
             String::from_utf8_lossy(&output.stderr).trim()
         );
     }
-    let (began, mut answered) = (Instant::now(), Instant::now());
+    let began = Instant::now();
+    let mut answered = Instant::now();
     loop {
         match runtime.block_on(node.ask()) {
             Ok((status, _)) if status.is_working() => return Ok(()),

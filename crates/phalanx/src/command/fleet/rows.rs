@@ -113,9 +113,10 @@ pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, Refusal> {
 
 /// Says on a terminal, or else in a line, that one more cluster is done.
 pub(super) fn show_progress(done: usize, all: usize) {
-    match std::io::stderr().is_terminal() {
-        true => eprint!("\r{done} of {all} clusters{}", if done == all { "\r\x1b[K" } else { "" }),
-        false => eprintln!("{done} of {all} clusters"),
+    if std::io::stderr().is_terminal() {
+        eprint!("\r{done} of {all} clusters{}", if done == all { "\r\x1b[K" } else { "" })
+    } else {
+        eprintln!("{done} of {all} clusters")
     }
 }
 
@@ -153,7 +154,9 @@ pub(super) fn show_with_total(
         terminal::say(&serde_json::to_string_pretty(&all)?)?;
     } else {
         terminal::say(&page(&rows, &shared))?;
-        if let Some(total) = total.filter(|_| !rows.is_empty()) {
+        if let Some(total) = total
+            && !rows.is_empty()
+        {
             terminal::say(&format!("\n{}", total.text))?;
         }
     }

@@ -48,7 +48,8 @@ impl Node {
     /// The nodes that a command is about, or why one cannot be asked.
     pub(super) fn all(choice: &FleetChoice) -> anyhow::Result<Vec<(Member, Result<Node, Row>)>> {
         let fleet = Fleet::open(&choice.fleet_dir)?;
-        let (ports, refusals) = (fleet.ports()?, rows::refusals(&fleet.members(&[])?));
+        let ports = fleet.ports()?;
+        let refusals = rows::refusals(&fleet.members(&[])?);
         let find = |member: Member| {
             let node = match refusals.get(&member.name) {
                 Some(refusal) => Err(refusal.row()),
@@ -122,12 +123,13 @@ impl Node {
         };
         let json = tokio::time::timeout(PATIENCE, asked).await.map_err(hangs)??;
         let status = NodeStatus::deserialize(&json).unwrap_or_default();
-        match status.runs_lock(self.lock.lock_hash) {
-            true => Ok((status, json)),
-            false => Err(Row::failed(
+        if status.runs_lock(self.lock.lock_hash) {
+            Ok((status, json))
+        } else {
+            Err(Row::failed(
                 "Another node",
                 format!("The program at {} does not run this directory's cluster lock", self.address),
-            )),
+            ))
         }
     }
 
@@ -176,7 +178,8 @@ pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
 }
 
 fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
-    let (verdict, nicknames) = (&status.verdict, Nicknames::of_status(status));
+    let verdict = &status.verdict;
+    let nicknames = Nicknames::of_status(status);
     let mut causes: Vec<Cause> =
         verdict.troubles.iter().map(|trouble| of_trouble(trouble, &nicknames)).collect();
     let open = status.changes.iter().filter(|change| !change.is_closed);

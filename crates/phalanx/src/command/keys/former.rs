@@ -26,7 +26,8 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
 /// Shows what is known of the present key shares, asks, and deletes the former ones.
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
-    let (data, lock_hash) = (arguments.node.data(), lock.lock_hash);
+    let data = arguments.node.data();
+    let lock_hash = lock.lock_hash;
     if !data.node_state().has_left(lock_hash) {
         require_no_ended_shares(arguments, &lock)?;
     }

@@ -42,10 +42,11 @@ pub(super) fn read_line() -> anyhow::Result<JoinHandle<Option<String>>> {
     let input = io::stdin().as_fd().try_clone_to_owned().context("cannot read standard input")?;
     let mut input = File::from(input);
     Ok(std::thread::spawn(move || {
-        let (mut line, mut byte) = (Vec::new(), [0]);
+        let mut line = Vec::new();
+        let mut byte = [0];
         while byte != *b"\n" && input.read_exact(&mut byte).is_ok() {
             line.push(byte[0]);
         }
-        (!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned())
+        if line.is_empty() { None } else { Some(String::from_utf8_lossy(&line).into_owned()) }
     }))
 }

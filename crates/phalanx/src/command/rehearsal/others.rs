@@ -79,7 +79,9 @@ impl Others {
         }
         // Without a terminal, a newcomer's node ends with the number that it wants confirmed.
         let last_words = machine::last_lines(&machine.log(), 5);
-        if let Some(number) = number_in(&last_words).filter(|_| machine.joining.len() == 1) {
+        if let Some(number) = number_in(&last_words)
+            && machine.joining.len() == 1
+        {
             self.calls.push(format!(
                 "{} calls, and reads this number: {}",
                 machine.nickname,
@@ -115,8 +117,11 @@ impl Operator {
             let why = machine::last_lines(&machine.home.join(ERRAND_LOG), 1);
             self.failures += 1;
             // One failure is no news: the others may have carried the suggestion out meanwhile.
-            (self.failures == 2)
-                .then(|| format!("{} cannot {}, and keeps trying: {why}", machine.nickname, errand.purpose))
+            if self.failures == 2 {
+                Some(format!("{} cannot {}, and keeps trying: {why}", machine.nickname, errand.purpose))
+            } else {
+                None
+            }
         };
         self.errand = None;
         Ok(news)
@@ -126,7 +131,8 @@ impl Operator {
 /// Starts the command that the node waits for, if there is one.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
-    let (board, log) = (&stored.board, machine.home.join(ERRAND_LOG));
+    let board = &stored.board;
+    let log = machine.home.join(ERRAND_LOG);
     if let Some(entry) = board.entries().into_iter().find(|entry| board.waits_for_me(entry, unix_now())) {
         let mut command = machine.command(&["approve", &entry.id.hex(), "--yes"])?;
         if !entry.content().newcomers(&lock).is_empty() {

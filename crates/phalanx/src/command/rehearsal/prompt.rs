@@ -109,7 +109,10 @@ impl Prompt {
             .context("cannot write to standard output")?;
         let line = keyboard::read_line()?;
         let is_typed = self.until(GLANCE, |_| Ok(line.is_finished()))?;
-        Ok(is_typed.then(|| line.join().ok().flatten()).flatten())
+        if !is_typed {
+            return Ok(None);
+        }
+        Ok(line.join().ok().flatten())
     }
 
     fn carry_out(&mut self, line: Line) -> anyhow::Result<()> {

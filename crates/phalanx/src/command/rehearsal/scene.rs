@@ -106,8 +106,11 @@ impl Scene {
         let is_it = |machine: &Machine| {
             machine.membership().is_some_and(|(_, stored)| stored.board.me().0 == operator)
         };
+        let found = self.machines.iter().position(is_it);
         // The reader's machine may be lost.
-        let found = self.machines.iter().position(is_it).or((operator == 0).then_some(0));
+        if found.is_none() && operator == 0 {
+            return Ok(0);
+        }
         found
             .with_context(|| format!("there is no operator {operator}: `phalanx status` lists the operators"))
     }

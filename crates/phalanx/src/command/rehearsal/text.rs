@@ -149,7 +149,8 @@ pub(super) fn whole(verdict: &Verdict) -> String {
     };
     lines.extend(latest(verdict.misses.iter()).map(miss));
     lines.extend(latest(verdict.fee_recipients.iter()).map(|paid| {
-        let (address, blocks) = (shown_address(paid.address), words::count(paid.blocks, "block"));
+        let address = shown_address(paid.address);
+        let blocks = words::count(paid.blocks, "block");
         format!("{address} got the fees of {blocks}, in slots {} to {}", paid.first_slot, paid.last_slot)
     }));
     lines.extend(latest(verdict.exits.iter()).map(exit));
@@ -199,7 +200,10 @@ fn validators(verdict: &Verdict) -> String {
 fn exit(exit: &Departure) -> String {
     let paid =
         |address| format!(", {} ETH paid out to {}", words::eth(exit.withdrawn_gwei), shown_address(address));
-    let paid = exit.withdrawal_address.filter(|_| exit.withdrawn_gwei > 0).map(paid).unwrap_or_default();
+    let paid = match exit.withdrawal_address {
+        Some(address) if exit.withdrawn_gwei > 0 => paid(address),
+        _ => String::new(),
+    };
     format!("validator {}: exit in epoch {}{paid}", exit.validator, exit.exit_epoch)
 }
 

@@ -76,7 +76,11 @@ impl Causes {
                 reason.text()
             )
         };
-        let gap = (self.unrecorded > 0).then(|| format!("! {} inputs were not recorded", self.unrecorded));
+        let gap = if self.unrecorded > 0 {
+            Some(format!("! {} inputs were not recorded", self.unrecorded))
+        } else {
+            None
+        };
         gap.into_iter().chain(groups.into_iter().map(entry)).collect()
     }
 }

@@ -51,9 +51,10 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     }
     let left: BTreeSet<ValidatorIndex> = record.open().collect();
     store::brake::write_acknowledged(&data, record.acknowledged)?;
-    terminal::say(&match left.is_empty() {
-        true => "The brake of this node is released. The cluster signs again when a threshold of operators has done this.".to_owned(),
-        false => format!("The brake still holds for {}: {}.", count(left.len(), "slashed validator"), list(&left)),
+    terminal::say(&if left.is_empty() {
+        "The brake of this node is released. The cluster signs again when a threshold of operators has done this.".to_owned()
+    } else {
+        format!("The brake still holds for {}: {}.", count(left.len(), "slashed validator"), list(&left))
     })?;
     Ok(ExitCode::SUCCESS)
 }

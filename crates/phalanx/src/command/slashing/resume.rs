@@ -94,7 +94,8 @@ fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, Board)>> {
     if !exists(&data.path(names::ENDS))? && !exists(&data.path(names::CHANGES))? {
         return Ok(None);
     }
-    let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
+    let lock = Arc::new(node.lock()?);
+    let key = cluster_files::load_key(&node.private_key_file)?;
     let mut ends = store::ends::read(&data, &lock, &key)?;
     let board = StoredBoard::open(&data, lock, key, unix_now())?.board;
     ends.take(&board.reports())?;
@@ -153,7 +154,8 @@ fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
 /// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
 /// the promise, so that no ceremony can go on without it.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
-    let (lock_rotation, now) = (LockRotation::of(&node.data()), unix_now());
+    let lock_rotation = LockRotation::of(&node.data());
+    let now = unix_now();
     let Some(id) = lock_rotation.suggestion() else { return Ok(false) };
     if lock_rotation.next_lock()?.is_some() {
         bail!(
@@ -195,7 +197,8 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
 
 /// Whether the node waits after a restore, and has no change to give up: it has begun none, or has its lock and has promised the handover.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
-    let (data, lock_rotation) = (node.data(), LockRotation::of(&node.data()));
+    let data = node.data();
+    let lock_rotation = LockRotation::of(&node.data());
     if !data.node_state().waits_after_restore() {
         return Ok(false);
     }

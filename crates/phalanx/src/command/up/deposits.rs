@@ -27,7 +27,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts to wait in the background.
 pub(super) fn announce(place: &Place, run: &Run) {
-    let (data, monitoring) = (place.data().to_owned(), run.monitoring_address);
+    let data = place.data().to_owned();
+    let monitoring = run.monitoring_address;
     advice::remove_remaining(&data);
     if monitoring.port() == 0 {
         return;
@@ -50,7 +51,9 @@ pub(super) fn announce(place: &Place, run: &Run) {
 fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -> anyhow::Result<String> {
     let runtime = runtime()?;
     let lock = cluster_files::load_lock(&data.join(names::LOCK))?;
-    let (mut pause, mut running_since, mut told) = (PAUSE, None, None);
+    let mut pause = PAUSE;
+    let mut running_since = None;
+    let mut told = None;
     let mut waits_for_backups = false;
     loop {
         std::thread::sleep(std::mem::replace(&mut pause, PAUSE));

@@ -58,7 +58,8 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     }
     // The node itself reports a lock that cannot be read.
     let Ok(lock) = arguments.run.node.lock() else { return };
-    let (terms, made) = (&arguments.terms, &lock.definition);
+    let terms = &arguments.terms;
+    let made = &lock.definition;
     let paid: BTreeSet<_> = (0..lock.validators.len())
         .filter_map(|one| made.addresses_of(one)?.fee_recipient.address())
         .collect();
@@ -90,7 +91,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
             "phalanx cluster show",
         ),
     ] {
-        if let Some(flag) = settings.given(flag).filter(|_| differs) {
+        if differs && let Some(flag) = settings.given(flag) {
             let warning =
                 format!("{flag} has no effect: the cluster was made with another value. See `{remedy}`");
             settings.warnings.push(warning);

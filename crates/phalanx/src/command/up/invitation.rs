@@ -35,7 +35,7 @@ pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
 
 /// The invitation that is given to a node that has a role already. Nobody is asked.
 pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
-    let from_pipe = || (!stdin().is_terminal()).then(|| piped(PIPE_SILENCE).transpose())?;
+    let from_pipe = || if stdin().is_terminal() { None } else { piped(PIPE_SILENCE).transpose() };
     match named(arguments).or_else(from_pipe).transpose() {
         // Its file may have been deleted after use, and the same command has to go on.
         Err(error)
@@ -106,8 +106,10 @@ fn piped_at_last() -> anyhow::Result<Option<Invitation>> {
 
 fn piped(patience: Duration) -> anyhow::Result<Option<Invitation>> {
     let bytes = input(Some(patience), PIPE_SILENCE)?;
-    let invitation = (!bytes.trim_ascii().is_empty()).then(|| Invitation::from_bytes(&bytes));
-    invitation.transpose().context("cannot use the text on standard input")
+    if bytes.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    Invitation::from_bytes(&bytes).map(Some).context("cannot use the text on standard input")
 }
 
 /// What arrives on standard input within `patience`, and then until it ends, falls silent or is too long.
@@ -115,7 +117,8 @@ fn input(mut patience: Option<Duration>, silence: Duration) -> anyhow::Result<Ve
     let failed = "cannot read the invitation from standard input";
     // The buffer of `stdin()` would hide input from `has_input`.
     let mut unbuffered = File::from(stdin().as_fd().try_clone_to_owned().context(failed)?);
-    let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
+    let mut bytes = Vec::new();
+    let mut part = [0; 4096];
     while bytes.len() <= MAX_MESSAGE_BYTES && has_input(patience).context(failed)? {
         match unbuffered.read(&mut part).context(failed)? {
             0 => break,

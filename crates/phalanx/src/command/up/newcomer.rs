@@ -94,11 +94,12 @@ async fn agree(
 ) -> anyhow::Result<(Admission, Entry, Options)> {
     let Prepared { connection, passphrase, .. } = prepared;
     let (mut admission, spec) = meet(arguments, newcomer, prepared).await?;
-    let (lock, run) = (Arc::clone(admission.lock()), &arguments.run);
+    let lock = Arc::clone(admission.lock());
+    let run = &arguments.run;
     let version = lock.definition.fork_version;
-    let entry = match admission.suggestion().filter(|_| place.journal().exists()) {
-        Some(begun) => begun.clone(),
-        None => {
+    let entry = match admission.suggestion() {
+        Some(begun) if place.journal().exists() => begun.clone(),
+        _ => {
             confirm(arguments, &mut admission).await?;
             admission.follow(|state| matches!(state, State::Agreed | State::Done)).await?
         }
@@ -130,7 +131,8 @@ async fn meet(
     Prepared { connection, machine, .. }: &Prepared,
 ) -> anyhow::Result<(Admission, eth::Spec)> {
     let admission = newcomer.meet(connection, |text| eprintln!("{}", terminal::one_line(text))).await?;
-    let (lock, run) = (Arc::clone(admission.lock()), &arguments.run);
+    let lock = Arc::clone(admission.lock());
+    let run = &arguments.run;
     // A machine that cannot serve the cluster must not use the invitation up.
     let version = lock.definition.fork_version;
     machine
@@ -171,7 +173,8 @@ async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()
 }
 
 fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
-    let (lock, content) = (admission.lock(), entry.content());
+    let lock = admission.lock();
+    let content = entry.content();
     let after: Definition = content.new_definition(lock)?.context("the suggestion changes no operator")?;
     let mut fees = BTreeMap::<_, usize>::new();
     admission.registrations()?.values().for_each(|one| *fees.entry(one.fee_recipient).or_default() += 1);
@@ -205,9 +208,11 @@ async fn take_part(
     (place, stop): (&Place, CancellationToken),
 ) -> anyhow::Result<()> {
     admission.fall_silent();
-    let (call_off, leave) = (CancellationToken::new(), stop.clone());
+    let call_off = CancellationToken::new();
+    let leave = stop.clone();
     let subprotocol = net::Subprotocol { name: ceremony::subprotocol_name(entry.id), carrier: None };
-    let (mut display, mut can_leave) = (ProgressDisplay::new(), needs_nothing_more());
+    let mut display = ProgressDisplay::new();
+    let mut can_leave = needs_nothing_more();
     let mut report = |progress| {
         if can_leave(&progress) {
             leave.cancel();

@@ -98,7 +98,7 @@ impl Operator for Person {
             Progress::Invitations(invitations) => match &self.seats {
                 Some(directory) => text::write_seats(&invitations, directory),
                 None => {
-                    let hash = self.shows_terms_hash.then_some(self.terms.as_str());
+                    let hash = if self.shows_terms_hash { Some(self.terms.as_str()) } else { None };
                     terminal::say(&text::invitations(&invitations, &self.summary, self.shows_qr_codes, hash))
                 }
             },
@@ -143,8 +143,11 @@ impl Operator for Person {
 
     fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
         let (decision, receiver) = oneshot::channel();
-        let (definition, consent, terms) = (definition.clone(), self.consent.clone(), self.terms.clone());
-        let (place, me) = (self.place.clone(), self.me);
+        let definition = definition.clone();
+        let consent = self.consent.clone();
+        let terms = self.terms.clone();
+        let place = self.place.clone();
+        let me = self.me;
         // A question to a person takes any time, and nothing can interrupt it but the end of the process.
         std::thread::spawn(move || {
             let number = fingerprint(&definition.definition_hash);
@@ -168,7 +171,8 @@ impl Operator for Person {
 
 /// Asks a newcomer, who has seen this number. The receiver gets nothing if there is nobody to ask.
 pub(super) fn ask_newcomer(arguments: &Up, number: String) -> oneshot::Receiver<bool> {
-    let (consent, (decision, receiver)) = (Consent::of(arguments), oneshot::channel());
+    let consent = Consent::of(arguments);
+    let (decision, receiver) = oneshot::channel();
     // The suggestion may have ended meanwhile.
     std::thread::spawn(move || decide(&consent, &[&number]).map(|is_accepted| decision.send(is_accepted)));
     receiver
@@ -212,7 +216,7 @@ fn keyboard() -> Option<File> {
     if stdin().is_terminal() {
         return stdin().as_fd().try_clone_to_owned().ok().map(File::from);
     }
-    stderr().is_terminal().then(|| File::open("/dev/tty").ok())?
+    if stderr().is_terminal() { File::open("/dev/tty").ok() } else { None }
 }
 
 #[cfg(test)]

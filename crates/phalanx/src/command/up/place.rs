@@ -81,14 +81,16 @@ impl Place {
 
     /// Refuses a directory that could not take the keys. At the beginning it may hold only settings and the `named` files.
     pub(super) fn require_usable(&self, named: &[&Path]) -> anyhow::Result<()> {
-        let (data, output) = (self.data.display(), self.output());
+        let data = self.data.display();
+        let output = self.output();
         if !exists(&output.join(names::LOCK))? {
             directory::require_free_for_node(&output)
                 .with_context(|| format!("--data-dir: {data} cannot take the keys"))?;
         }
-        let Some(entries) = fs::read_dir(&self.data).ok().filter(|_| output != self.data) else {
+        let Ok(entries) = fs::read_dir(&self.data) else { return Ok(()) };
+        if output == self.data {
             return Ok(());
-        };
+        }
         let named: Vec<PathBuf> = named.iter().filter_map(|path| path.canonicalize().ok()).collect();
         let has_begun = exists(&self.setup)?;
         let is_in_the_way = |path: &PathBuf| {
@@ -193,7 +195,8 @@ impl Place {
 
     /// Adds the prepared settings to those that the operator has put into the directory, which count where both have one.
     fn complete_configuration(&self) -> anyhow::Result<()> {
-        let (path, prepared) = (self.configuration(), fs::read_to_string(self.prepared_configuration())?);
+        let path = self.configuration();
+        let prepared = fs::read_to_string(self.prepared_configuration())?;
         let own = if exists(&path)? { fs::read(&path)? } else { Vec::new() };
         let own = cluster::text::decode(&own)?;
         let key = |line: &str| {

@@ -95,9 +95,10 @@ impl From<Other> for Part {
 }
 
 fn join(place: &Place, invitation: Invitation) -> anyhow::Result<Part> {
-    Ok(match invitation.is_to_running_cluster() {
-        true => Part::Newcomer(Box::new(Newcomer::create(place.setup(), invitation)?)),
-        false => Other::create(place.setup(), invitation)?.into(),
+    Ok(if invitation.is_to_running_cluster() {
+        Part::Newcomer(Box::new(Newcomer::create(place.setup(), invitation)?))
+    } else {
+        Other::create(place.setup(), invitation)?.into()
     })
 }
 
@@ -129,9 +130,10 @@ fn say_going_on(place: &Place) {
 
 /// How to leave a set-up on which others count. One with a journal may hold this node's part of the keys.
 fn start_over(place: &Place) -> String {
-    match place.journal().exists() {
-        true => "name another directory with --data-dir".to_owned(),
-        false => format!("remove {}", place.setup().display()),
+    if place.journal().exists() {
+        "name another directory with --data-dir".to_owned()
+    } else {
+        format!("remove {}", place.setup().display())
     }
 }
 
@@ -142,7 +144,8 @@ fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<Fir
 }
 
 fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
-    let (setup, saved) = (place.setup().display(), first.terms());
+    let setup = place.setup().display();
+    let saved = first.terms();
     if arguments.invitation.is_some() || arguments.seat.is_some() {
         bail!("this node has begun a cluster of its own. To join another one instead, {}", start_over(place));
     }
@@ -246,13 +249,15 @@ fn changed_flags(saved: &Terms, given: &Terms) -> String {
 }
 
 fn terms(arguments: &Up) -> anyhow::Result<Terms> {
-    let (flags, testnet) = (&arguments.terms, &arguments.run.wallets.testnet);
+    let flags = &arguments.terms;
+    let testnet = &arguments.run.wallets.testnet;
     let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
     if withdrawal_addresses.is_empty() {
         bail!("--withdrawal-addresses: say who shall receive the stakes after an exit");
     }
     testnet.require_genesis()?;
-    let (network, mut id) = (network(&flags.network, testnet)?, [0; 32]);
+    let network = network(&flags.network, testnet)?;
+    let mut id = [0; 32];
     randomness()(&mut id);
     let quorum = qbft::minimum_threshold(flags.nodes.into());
     let fee_recipients =

@@ -196,7 +196,8 @@ fn no_client() -> KeymanagerFlags {
 /// Whether this node may leave the ceremony: it has its keys, and all others that it does not see have left too. A node that
 /// was away at the end would wait for them in vain.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
-    let (mut gone, mut missing) = (BTreeSet::new(), Vec::new());
+    let mut gone = BTreeSet::new();
+    let mut missing = Vec::new();
     move |progress| {
         match progress {
             Progress::Refused { peer, .. } => drop(gone.insert(peer.position())),

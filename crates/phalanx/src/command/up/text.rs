@@ -36,11 +36,13 @@ pub(super) fn invitations(
     terms_hash: Option<&str>,
 ) -> String {
     let mut lines = Vec::new();
-    for (operator, invitation) in invitations.iter().filter(|_| has_pictures) {
-        let picture = terminal::qr_code(&invitation.to_string());
-        lines.extend(picture.map(|picture| {
-            format!("The invitation of {} as a picture:\n{picture}", OperatorName::at(operator.0))
-        }));
+    if has_pictures {
+        for (operator, invitation) in invitations {
+            let picture = terminal::qr_code(&invitation.to_string());
+            lines.extend(picture.map(|picture| {
+                format!("The invitation of {} as a picture:\n{picture}", OperatorName::at(operator.0))
+            }));
+        }
     }
     lines.extend(
         terms_hash.map(|hash| format!("{UNCOMPARED}\nThe hash of the terms, for --accept-terms: {hash}\n")),

@@ -16,7 +16,8 @@ use crate::environment::runtime;
 use crate::terminal;
 
 pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
-    let (node, lock) = (&arguments.node, arguments.node.lock()?);
+    let node = &arguments.node;
+    let lock = arguments.node.lock()?;
     let keys = cluster_files::key_table(&lock, &node.lock_file)?;
     let changed = fees::effective(&lock, &keys, fees::read(&node.overrides())?, fees::latest_time()).changed;
     let mut registrations = fees::in_lock(&lock);
@@ -31,20 +32,17 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
         registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default()
     });
     let notes = notes(&lock, &facts, &summaries);
-    match arguments.json {
-        true => {
-            let entry = |summary: &ValidatorSummary| {
-                let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
-                let mut entry = json!(summary);
-                entry["withdrawing_gwei"] = json!(withdrawal.map_or(0, |(gwei, _)| gwei));
-                entry
-            };
-            let validators: Vec<_> = summaries.iter().map(entry).collect();
-            terminal::say(&serde_json::to_string_pretty(
-                &json!({ "validators": validators, "notes": notes }),
-            )?)
-        }
-        false => terminal::say(&[table(&facts, &summaries), notes].concat().join("\n")),
+    if arguments.json {
+        let entry = |summary: &ValidatorSummary| {
+            let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
+            let mut entry = json!(summary);
+            entry["withdrawing_gwei"] = json!(withdrawal.map_or(0, |(gwei, _)| gwei));
+            entry
+        };
+        let validators: Vec<_> = summaries.iter().map(entry).collect();
+        terminal::say(&serde_json::to_string_pretty(&json!({ "validators": validators, "notes": notes }))?)
+    } else {
+        terminal::say(&[table(&facts, &summaries), notes].concat().join("\n"))
     }
 }
 
@@ -97,13 +95,16 @@ fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
         (Some(time), Stage::Withdrawn) => format!("withdrawn by about {time}"),
         (Some(time), stage) => format!("{} at about {time}", stage.name()),
     });
-    let queued = (summary.queued > 0).then(|| format!("{} ETH in the queue", eth(summary.queued)));
+    let queued =
+        if summary.queued > 0 { Some(format!("{} ETH in the queue", eth(summary.queued))) } else { None };
     let target = summary.consolidates_into.map(|target| format!("the stake moves into validator {target}"));
     let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
     let withdrawal = withdrawal
         .map(|(gwei, time)| format!("{} ETH are withdrawn at about {}", eth(gwei), facts.shown_time(time)));
     let remarks: Vec<String> = [next, queued, withdrawal, target].into_iter().flatten().collect();
-    let (key, stage, balance) = (summary.key.0.to_string(), summary.stage.name(), rounded(summary.balance));
+    let key = summary.key.0.to_string();
+    let stage = summary.stage.name();
+    let balance = rounded(summary.balance);
     format!("{index:>9}  {key:.12}…  {stage:<10}  {balance:>11}  {}", remarks.join("; "))
         .trim_end()
         .to_owned()

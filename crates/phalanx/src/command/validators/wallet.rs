@@ -33,7 +33,8 @@ pub(super) fn print(
     stake_goes_to: Option<Address>,
 ) -> anyhow::Result<()> {
     ensure!(arguments.validators.len() <= MAX_VALIDATORS, "name at most {MAX_VALIDATORS} validators at once");
-    let (lock, runtime) = (arguments.node.lock()?, runtime()?);
+    let lock = arguments.node.lock()?;
+    let runtime = runtime()?;
     let request = Request { action, validators: arguments.validators.clone(), stake_goes_to };
     let checked = runtime.block_on(terminal::asking_chain(request.check_on_chain(
         &arguments.beacon.endpoints(),
@@ -80,7 +81,8 @@ pub(super) fn print(
 
 /// The value of each request in Wei. It also adds a note on where that comes from.
 async fn fee(arguments: &ForWallet, checked: &mut Checked) -> anyhow::Result<u128> {
-    let (contract, count) = (checked.transactions[0].to, checked.transactions.len());
+    let contract = checked.transactions[0].to;
+    let count = checked.transactions.len();
     let (fee, note) = match &arguments.execution_client_rpc_endpoint {
         Some(Secret(url)) => {
             let fee = ExecutionNode::connect(url.clone(), checked.chain_id).await?.request_fee(contract).await?;

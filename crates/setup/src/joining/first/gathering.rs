@@ -285,7 +285,10 @@ impl Gathering<'_> {
         let waiting: BTreeSet<PeerIndex> =
             uninformed.iter().copied().filter(|member| self.confirmed.contains(member)).collect();
         let is_their_turn = waiting.len() == uninformed.len() || began.elapsed() >= ROUND;
-        Ok((!waiting.is_empty() && is_their_turn).then_some(Next::CallOff(waiting)))
+        if waiting.is_empty() || !is_their_turn {
+            return Ok(None);
+        }
+        Ok(Some(Next::CallOff(waiting)))
     }
 
     async fn call_off(&mut self, waiting: &BTreeSet<PeerIndex>) -> Result<(), Error> {
@@ -308,7 +311,9 @@ impl Gathering<'_> {
         }
         let names = self.names(&whom);
         operator.tell(if have_joined { Progress::Unconfirmed(names) } else { Progress::Missing(names) });
-        if let Some(until) = self.confirmed_by.filter(|_| !matches!(self.shown, Some((true, _)))) {
+        if let Some(until) = self.confirmed_by
+            && !matches!(self.shown, Some((true, _)))
+        {
             operator.tell(Progress::Until(
                 unix_now() + until.saturating_duration_since(Instant::now()).as_secs(),
             ));
@@ -344,7 +349,9 @@ impl Gathering<'_> {
         let is_its_key = |invitee: &Invitee| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
         let who =
             self.first.invitees().find(|(_, invitee)| is_its_key(invitee)).map(|(operator, _)| operator);
-        if let Some(operator) = who.filter(|_| self.first.saved.me.is_some()) {
+        if let Some(operator) = who
+            && self.first.saved.me.is_some()
+        {
             self.confirmed.insert(operator);
             self.informed.remove(&operator);
         }
@@ -367,7 +374,7 @@ impl Gathering<'_> {
                     self.last_informed = Instant::now();
                 }
                 Response {
-                    terms: (!knows_terms).then(|| self.first.saved.terms.text()),
+                    terms: if knows_terms { None } else { Some(self.first.saved.terms.text()) },
                     members: members.chain(others).collect(),
                     stopped: self.first.saved.stopped.clone(),
                     refused,
@@ -391,7 +398,8 @@ impl Gathering<'_> {
             Ok(read) => read,
             Err(why) => return Ok(Admission::Refused(why)),
         };
-        let (key, position) = (record.public_key, usize::from(from.0) - 1);
+        let key = record.public_key;
+        let position = usize::from(from.0) - 1;
         let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Invitee::key).collect();
         let is_free = keys[position].is_none();
         if !is_free && keys[position] != Some(key) {

@@ -112,7 +112,8 @@ impl Inviter {
         rendezvous: &Rendezvous,
     ) -> (Vec<String>, Vec<RelaySource>) {
         let survey = self.carrier.survey().await.unwrap_or_default();
-        let (public_ip, mapping) = (survey.seen_at.or(pending.public_ip), survey.mapping.clone());
+        let public_ip = survey.seen_at.or(pending.public_ip);
+        let mapping = survey.mapping.clone();
         let connection = Connection { public_ip, mapping, ..self.connection.clone() };
         let addresses = places::of_this_node(&self.key, &connection).addresses;
         let rendezvous = rendezvous
@@ -122,7 +123,8 @@ impl Inviter {
     }
 
     async fn answer(&self, stored: &mut StoredBoard, pending: &PendingInvitation) -> Result<(), Error> {
-        let (me, guest) = (self.key.public_key(), pending.key(&self.key.public_key()).public_key());
+        let me = self.key.public_key();
+        let guest = pending.key(&self.key.public_key()).public_key();
         let subprotocol = in_subprotocol(
             &self.carrier,
             &self.key,
@@ -210,9 +212,10 @@ impl Inviter {
                 relays,
                 secret: pending.secret,
             };
-            match invitation.addresses.is_empty() && invitation.relays.is_empty() {
-                true => pending.obstacle = Some(UNREACHABLE.to_owned()),
-                false => pending.line = Some(invitation.to_string()),
+            if invitation.addresses.is_empty() && invitation.relays.is_empty() {
+                pending.obstacle = Some(UNREACHABLE.to_owned())
+            } else {
+                pending.line = Some(invitation.to_string())
             }
             pending.save(stored)?;
         }
@@ -274,7 +277,8 @@ fn admit(
     let Some(entry) = pending.suggestion.and_then(|id| stored.board.entry(id)) else {
         return refuse("the invitation is used up".to_owned());
     };
-    let (id, state) = (entry.id, entry.state(now));
+    let id = entry.id;
+    let state = entry.state(now);
     let newcomers = entry.content().newcomers(stored.board.lock());
     let is_first = newcomers
         .iter()

@@ -215,7 +215,8 @@ impl Newcomer {
 
     /// It listens on no port, which leaves that to the ceremony.
     fn network(&self, connection: &Connection) -> Result<HostConfig, Error> {
-        let (key, Invitation { first, addresses, .. }) = (self.invitation.key(), &self.invitation);
+        let key = self.invitation.key();
+        let Invitation { first, addresses, .. } = &self.invitation;
         let addresses = addresses
             .iter()
             .map(|address| peers::multiaddr(address))
@@ -317,14 +318,18 @@ impl Admission {
                 Some(entry) => match entry.state(unix_now()) {
                     state if is_reached(state) => return Ok(entry),
                     State::Open if self.has_confirmed() && self.call.heard.elapsed() < SILENCE => {
-                        let (missing, until) = (names(entry.missing()), utc_time(entry.suggestion.expires));
+                        let missing = names(entry.missing());
+                        let until = utc_time(entry.suggestion.expires);
                         self.call
                             .say(format!("waiting for {missing} to run `phalanx approve`, until {until}"));
                     }
                     State::Open | State::Agreed | State::Done => {}
                     state => {
-                        let by = (state == State::Declined)
-                            .then(|| format!(" by {}", names(entry.said(Kind::Decline))));
+                        let by = if state == State::Declined {
+                            Some(format!(" by {}", names(entry.said(Kind::Decline))))
+                        } else {
+                            None
+                        };
                         let text = entry.state_text(unix_now());
                         return Err(self.end(&format!(
                             "suggestion {} has ended: {text}{}",
@@ -385,10 +390,12 @@ impl Admission {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }
-        let (mut board, mut saved) = (self.board.clone(), Saved { peers, ..self.newcomer.saved.clone() });
+        let mut board = self.board.clone();
+        let mut saved = Saved { peers, ..self.newcomer.saved.clone() };
         for statement in statements {
             match board.take(statement.clone(), unix_now()) {
-                Ok(is_new) => saved.statements.extend(is_new.then_some(statement)),
+                Ok(true) => saved.statements.push(statement),
+                Ok(false) => {}
                 Err(change::Refusal::Time) => {
                     return Err(failed("the suggestion is dated ahead: check this machine's clock"));
                 }

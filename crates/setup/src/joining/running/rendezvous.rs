@@ -104,8 +104,8 @@ impl Rendezvous {
     }
 
     async fn admit(&self, question: &Question, guests: &mut BTreeMap<PeerIndex, Guest>) -> Option<()> {
-        let (key, now) =
-            (NodePublicKey::from_bytes(question.bytes[..].try_into().ok()?).ok()?, Instant::now());
+        let key = NodePublicKey::from_bytes(question.bytes[..].try_into().ok()?).ok()?;
+        let now = Instant::now();
         match guests.get_mut(&question.from) {
             Some(guest) if guest.key == key => {
                 guest.asked = now;
@@ -135,9 +135,12 @@ impl Rendezvous {
     ) -> Vec<RelaySource> {
         let rendezvous =
             survey.peers.iter().filter_map(|(peer, known)| Some((*peer, known.rendezvous_point.as_ref()?)));
-        let asked = rendezvous
-            .filter(|(_, rendezvous_point)| rendezvous_point.is_public || takes_private)
-            .map(async |(peer, rendezvous_point)| self.ask(peer, guest).await.then_some(rendezvous_point));
+        let asked =
+            rendezvous.filter(|(_, rendezvous_point)| rendezvous_point.is_public || takes_private).map(
+                async |(peer, rendezvous_point)| {
+                    if self.ask(peer, guest).await { Some(rendezvous_point) } else { None }
+                },
+            );
         let mut rendezvous: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         if rendezvous.iter().any(|rendezvous_point| rendezvous_point.is_open) {
             rendezvous.retain(|rendezvous_point| rendezvous_point.is_open);

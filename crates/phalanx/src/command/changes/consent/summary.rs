@@ -37,7 +37,8 @@ impl Consequence {
 impl CheckedSuggestion<'_> {
     pub(in crate::command) fn summary(&self) -> anyhow::Result<Summary> {
         let nicknames = Nicknames::new(self.checked.operators.clone());
-        let (lock, content) = (&self.pending_changes.lock, self.entry.content());
+        let lock = &self.pending_changes.lock;
+        let content = self.entry.content();
         let mut consequences = Vec::new();
         if self.new.is_none() {
             let author = nicknames.person(self.entry.author.0.into());
@@ -99,7 +100,8 @@ impl CheckedSuggestion<'_> {
 
     /// Who leaves and who joins, and what that does to the threshold.
     fn for_operators(&self, nicknames: &Nicknames, after: &Definition) -> Vec<String> {
-        let (lock, content) = (&self.pending_changes.lock, self.entry.content());
+        let lock = &self.pending_changes.lock;
+        let content = self.entry.content();
         let mut lines = Vec::new();
         for position in (0..=u8::MAX).take(lock.definition.operators.len()) {
             if content.removes(PeerIndex(position)) {
