@@ -25,6 +25,9 @@ use crate::status::Status;
 /// Answers in a row that must report another schedule before the node restarts.
 const ANSWERS: u32 = 3;
 
+/// How long a starting node waits for the finalized epoch. Any other request is overdue after the same time.
+const SETTLING_AT_START: Duration = Duration::from_secs(2);
+
 /// The chain configuration that an endpoint reports.
 type ReportedSpec = Result<Spec, EndpointFailure>;
 
@@ -76,7 +79,8 @@ impl BeaconNodes {
             return Err(self.explain(known, told));
         };
         self.client.follow(&chain.spec);
-        self.settle(&mut chain, &told).await;
+        // The running node settles the forks in each epoch, so a lost request must not hold up its start.
+        let _ = tokio::time::timeout(SETTLING_AT_START, self.settle(&mut chain, &told)).await;
         Ok(chain)
     }
 

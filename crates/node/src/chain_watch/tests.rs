@@ -20,6 +20,9 @@ use super::*;
 
 const NETWORK: Version = Version([0, 0, 0, 1]);
 
+/// A mock with this finalized epoch loses every request for it.
+const NEVER_TOLD: Epoch = FAR_FUTURE_EPOCH;
+
 /// Slots are short, so that the node asks often. The chain began so long ago that epochs of the past are plenty.
 fn truth() -> Spec {
     let genesis = Genesis {
@@ -91,6 +94,9 @@ async fn answer(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, Statu
         }
         Some("spec") => json!(spec.to_api()),
         Some("version") => json!({ "version": mock.url.as_str() }),
+        Some("finality_checkpoints") if *mock.finalized.lock().expect("nothing panics") == NEVER_TOLD => {
+            std::future::pending().await
+        }
         Some("finality_checkpoints") => {
             json!({ "finalized": { "epoch": *mock.finalized.lock().expect("nothing panics"), "root": Root::ZERO } })
         }
@@ -393,4 +399,16 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
                 && !node.shutdown.is_cancelled()
         );
     }
+}
+
+#[tokio::test]
+async fn a_lost_request_for_the_finalized_epoch_does_not_hold_up_a_start() {
+    // The client would wait for a whole slot, which here outlasts the test.
+    let slow = Spec { slot_duration_ms: 600_000, ..truth() };
+    let scene = Scene::new(Some(slow), None, 1).await;
+    *scene.first.finalized.lock().expect("nothing panics") = NEVER_TOLD;
+    let started = tokio::time::timeout(Duration::from_secs(25), scene.start())
+        .await
+        .expect("it starts before the request ends");
+    assert_eq!(started.chain.settled, Epoch(0));
 }
