@@ -104,6 +104,7 @@ impl Facts {
             active: unslashed
                 .filter(|validator| validator.is_active || validator.has_activated(epoch))
                 .count(),
+            is_in_sync_committee: history.planned.range(epoch..).any(|(_, planned)| planned.sync_members > 0),
             slashed: slashed.clone().count(),
             acknowledged: slashed.filter(|validator| history.acknowledged.contains(&validator.index)).count(),
             stages: Stages::of(&observed.validators),
@@ -219,6 +220,7 @@ impl Moment<'_> {
         let wait_for_ledger = |time| observed.opened_keystores.map_or(Wait::Ledger(time), Wait::Keystores);
         match readiness {
             _ if observed.shares.is_fetching() => Some(Wait::NewShares),
+            Readiness::SharesExpired if observed.shares.has_just_fetched() => Some(Wait::NewShares),
             Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck
                 if observed.is_checking_for_doppelgangers =>
             {

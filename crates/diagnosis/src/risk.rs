@@ -29,6 +29,8 @@ pub enum Risk {
     PeerRunsTwice(usize),
     /// This peer has sent partial signatures that do not verify.
     WrongSignatures(usize),
+    /// The file of changed fee recipients cannot be read, or has a change that does not count.
+    FeeChangeIgnored,
     /// The keymanager lacks keystores that the node tries to give it.
     Keymanager,
     /// This remote signer does not list its keys.

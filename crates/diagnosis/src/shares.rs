@@ -85,6 +85,13 @@ impl SharesFacts {
         is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_PATIENCE_S)
     }
 
+    /// Whether such a node has got its new key shares, and is about to restart with them.
+    pub(crate) fn has_just_fetched(&self) -> bool {
+        let can_switch =
+            matches!(self.state, SharesState::HandingOver(_)) && self.next_lock_failure.is_none();
+        can_switch && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_PATIENCE_S)
+    }
+
     /// The notice for the operator, or `None` if the key shares are current.
     pub fn notice(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesNotice> {
         let mut cause = self.cause(now, name)?;

@@ -146,6 +146,8 @@ pub struct Change {
     pub author: String,
     /// Where it stands, in words that can follow the title.
     pub state: String,
+    /// Whether it is being carried out, and each node restarts for that.
+    pub restarts_nodes: bool,
     /// Whether nothing more will happen.
     pub is_closed: bool,
     /// Whether this node's operator has to answer, with `phalanx approve` or `phalanx decline`.

@@ -54,7 +54,9 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     let mut lines = lines(facts, &margin, &nodes, &troubles);
     lines.retain(|line| *line != title);
     // Commands of earlier releases add the approvals and the backup themselves.
-    let advised = troubles.iter().chain(tasks.iter().filter(|task| task.key == Subject::Deposit));
+    let advised = troubles
+        .iter()
+        .chain(tasks.iter().filter(|task| !matches!(task.key, Subject::Approval | Subject::Backup)));
     Verdict {
         level,
         state,

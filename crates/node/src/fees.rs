@@ -18,17 +18,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use diagnosis::risk::Risk;
 use duty::Input;
 use eth::{Epoch, SignedValidatorRegistration, Spec};
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream, SelectAll};
 use qbft::PeerIndex;
+pub(crate) use state::FeeState;
+use state::Now;
 use store::clock::{Clock, unix_now};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
-pub(crate) use state::FeeState;
-use state::Now;
+use crate::status::Status;
 
 /// How often the node looks whether the file has changed.
 const FILE_CHECK: Duration = Duration::from_secs(2);
@@ -79,6 +81,7 @@ pub(crate) struct FeeChanges {
     pub(crate) engine: mpsc::Sender<Input>,
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
+    pub(crate) status: Arc<Status>,
 }
 
 impl FeeChanges {
@@ -99,6 +102,7 @@ impl FeeChanges {
                 None => {
                     let changed;
                     (state, changed) = run_blocking(state, move |state| state.take_from_file(now)).await;
+                    self.status.note_risk(Risk::FeeChangeIgnored, state.ignores_a_change);
                     self.announce_changes(&mut state, &changed, "the file").await;
                 }
                 Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),

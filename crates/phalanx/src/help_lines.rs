@@ -4,7 +4,7 @@
 //! and each remedy is a command that follows a full stop or a colon.
 
 /// A remedy begins with one of these words.
-const COMMANDS: &str = "add ask check choose compare copy correct delete get give go import install keep leave let list make move name put \
+const COMMANDS: &str = "add ask check choose compare copy correct delete get give go import install keep leave let make move name put \
                         raise read remove repeat restart restore run see set sign start stop try update use wait write";
 
 /// A sentence that begins with one of these words is a remedy for a certain case.
@@ -37,11 +37,15 @@ pub(crate) fn split_remedies(error: &str) -> String {
 
 /// Whether a remedy follows this punctuation mark. Within a remedy, a further command is its next step, and stays on its line.
 fn begins_remedy(mark: char, following: &str, is_in_remedy: bool) -> bool {
-    let Some((word, _)) = following.strip_prefix(' ').and_then(|rest| rest.split_once(' ')) else {
+    let Some((word, after)) = following.strip_prefix(' ').and_then(|rest| rest.split_once(' ')) else {
         return false;
     };
     if mark == '.' && CONDITIONS.contains(&word) {
         return true;
+    }
+    // Many commands are also nouns, as in "name of" or "stop is".
+    if ["of ", "is ", "has ", "was "].iter().any(|next| after.starts_with(next)) {
+        return false;
     }
     let fits_mark = word.starts_with(char::is_uppercase) == (mark == '.');
     let is_command = COMMANDS.split(' ').any(|command| command.eq_ignore_ascii_case(word));
@@ -79,6 +83,7 @@ mod tests {
             r#"error: it says "x\". Run this now""#,
             "error: 500 (busy: try later on)",
             "error: é.",
+            "error: cannot start: copy of the lock is cut",
         ] {
             assert_eq!(split_remedies(error), error);
         }

@@ -191,6 +191,11 @@ pub async fn check(config: &Config) -> Vec<Finding> {
         findings.push(Finding::new("verdict", Verdict::Starting, title));
         return findings;
     }
+    if node.is_some_and(|node| node.is(Readiness::BeaconNodeDown) && node.status.peers.is_empty()) {
+        let text = "the node still waits for a beacon node, so its port and its peers cannot be checked yet";
+        findings.push(Finding::new("verdict", Verdict::Starting, text));
+        return findings;
+    }
     findings.push(network::port(config, node));
     let (peers, round_trip) = network::peers(config, &membership, node).await;
     findings.extend(peers);

@@ -199,7 +199,10 @@ pub fn log(
         Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "expected"),
         Notice::Over(report) => {
             let absent: Vec<String> = if report.missed.is_none_or(Reason::peers_could_sign) {
-                report.absent.iter().map(|peer| peer_name(*peer)).collect()
+                // If no node has signed, a missing signature blames nobody. Only the nodes that are away then explain the loss.
+                let is_to_blame =
+                    |peer: &&PeerIndex| !report.participants.is_empty() || !is_connected(**peer);
+                report.absent.iter().filter(is_to_blame).map(|peer| peer_name(*peer)).collect()
             } else {
                 Vec::new()
             };

@@ -65,6 +65,11 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
         let operator = &node.operator;
         let step = match node.state {
             NodeState::Able | NodeState::Starting | NodeState::Unknown => continue,
+            NodeState::Disconnected if facts.changes.iter().any(|change| change.restarts_nodes) => {
+                format!(
+                    "Wait a minute, since each node restarts for the change. Then ask {operator} to check that its node runs."
+                )
+            }
             NodeState::Disconnected | NodeState::Silent => {
                 format!("Ask {operator} to check that its node runs and has a network.")
             }

@@ -53,6 +53,11 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
                 facts.operator(peer)
             ),
         ),
+        Risk::FeeChangeIgnored => with(
+            "A change of the fee recipients does not count at this node",
+            "Fees can still go to the former address.",
+            "Run `phalanx fee-recipient list`, which shows what counts. The log says what is wrong with the file.",
+        ),
         Risk::Keymanager => with(
             "The keymanager has not taken this node's keystores",
             "Without them it cannot sign for this node.",

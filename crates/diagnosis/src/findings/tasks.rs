@@ -23,13 +23,25 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
         );
     }
     if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
-        let step = "Run `phalanx deposit check`, which says whether to pay, and what.";
+        let step = "Run `phalanx deposit check`, which says whether to pay, and what. If you have just paid, do not pay again.";
         let consequence = "A validator earns only after its deposit.";
         tasks.push(Finding::new(
             Subject::Deposit,
             Level::Poor,
-            "Not all validators are paid for",
+            "The node has not seen all deposits yet",
             consequence,
+            step,
+        ));
+    }
+    if facts.active == 0 && facts.is_in_sync_committee && facts.stages.has([Stage::Exited, Stage::Withdrawn])
+    {
+        let title = "A validator that has exited is still in a sync committee";
+        let step = "Keep the node running. `phalanx validators` says until when.";
+        tasks.push(Finding::new(
+            Subject::SyncCommittee,
+            Level::Poor,
+            title,
+            "Its absence would be penalised.",
             step,
         ));
     }

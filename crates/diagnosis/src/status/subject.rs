@@ -57,6 +57,8 @@ pub enum Subject {
     Backup,
     /// A validator lacks its deposit.
     Deposit,
+    /// A validator that has exited still serves in a sync committee.
+    SyncCommittee,
     /// A peer cannot work.
     Peer(usize),
     /// A node does not sign.
@@ -75,7 +77,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 49] {
+fn names(position: usize) -> [(Subject, &'static str); 51] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -101,6 +103,7 @@ fn names(position: usize) -> [(Subject, &'static str); 49] {
         (Subject::Approval, "approval"),
         (Subject::Backup, "backup"),
         (Subject::Deposit, "deposit"),
+        (Subject::SyncCommittee, "sync_committee"),
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),
@@ -120,6 +123,7 @@ fn names(position: usize) -> [(Subject, &'static str); 49] {
         (Subject::Risk(Risk::SecondNode), "second_node"),
         (Subject::Risk(Risk::PeerRunsTwice(position)), "runs_twice"),
         (Subject::Risk(Risk::WrongSignatures(position)), "wrong_signatures"),
+        (Subject::Risk(Risk::FeeChangeIgnored), "fee_change"),
         (Subject::Risk(Risk::Keymanager), "keymanager"),
         (Subject::Risk(Risk::RemoteSigner(position)), "remote_signer"),
         (Subject::Risk(Risk::Unstored(StoredFile::Brake)), "brake_file"),

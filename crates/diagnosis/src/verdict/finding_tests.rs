@@ -37,7 +37,8 @@ fn earn(facts: &mut Facts, percents: [i64; 2]) {
 
 #[test]
 fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
-    let cases: [(Plant, &str, &str); 13] = [
+    let cases: [(Plant, &str, &str); 14] = [
+        (|facts| facts.risks = [Risk::FeeChangeIgnored].into(), "fee_change", "does not count"),
         (
             |facts| facts.lost_bids = Some(LostBids::Unsigned(vec!["a.example".into()])),
             "bids",
@@ -159,4 +160,20 @@ fn a_restored_node_that_fetches_its_new_key_shares_needs_nothing() {
         (ClusterState::Starting, "Starting: fetches its new key shares from a peer")
     );
     assert_eq!(verdict.to_do().count(), 0);
+}
+
+#[test]
+fn a_sync_committee_keeps_the_nodes_of_an_exited_validator_running() {
+    let mut facts = Facts { active: 0, stages: [(Stage::Exited, None)].into_iter().collect(), ..healthy(4) };
+    assert_eq!(diagnose(&facts).to_do().count(), 0);
+    facts.is_in_sync_committee = true;
+    assert!(diagnose(&facts).advice[0].starts_with("Keep the node running"));
+}
+
+#[test]
+fn a_peer_that_is_away_during_a_ceremony_gets_time_for_its_restart() {
+    let mut facts =
+        Facts { changes: vec![Change { restarts_nodes: true, ..Change::default() }], ..healthy(4) };
+    facts.nodes[3].is_connected = false;
+    assert!(diagnose(&facts).troubles[0].step.starts_with("Wait a minute"));
 }

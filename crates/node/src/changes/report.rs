@@ -89,6 +89,7 @@ impl Report {
             title: entry.content().title(),
             author: name(entry.author),
             state: progress.map_or_else(|| entry.state_text(now), |progress| format!("approved; {progress}")),
+            restarts_nodes: is_under_way,
             is_closed: progress.is_none() && !matches!(state, State::Open | State::Agreed),
             waits_for_me: board.waits_for_me(entry, now),
             approved: names(entry.approved()),

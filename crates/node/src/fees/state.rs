@@ -36,6 +36,8 @@ pub(crate) struct FeeState {
     read_at: Option<(SystemTime, u64)>,
     /// When the next registration in that file is due, in Unix seconds.
     next_due: Option<u64>,
+    /// Whether that file is unreadable, or has a change that does not count.
+    pub(super) ignores_a_change: bool,
     former_file: PathBuf,
     preferences: PreferenceStore,
     /// The fee recipients that are valid only because published proposer preferences name them, each with the epoch of its
@@ -61,6 +63,7 @@ impl FeeState {
             overrides_file: config.overrides_file.clone(),
             read_at: None,
             next_due: None,
+            ignores_a_change: false,
             former_file: former::path(&config.data),
             preferences,
             honoured: Vec::new(),
@@ -154,6 +157,7 @@ impl FeeState {
         }
         self.read_at = found;
         let read = fees::read(&self.overrides_file);
+        self.ignores_a_change = read.is_err();
         if let Err(error) = &read {
             tracing::error!(topic = "lock", %error, "the changed fee recipients do not count");
         }
@@ -162,11 +166,13 @@ impl FeeState {
         self.next_due = early.iter().map(|one| one.message.timestamp).min();
         let file = self.overrides_file.display();
         if let Some(far) = early.iter().find(|one| one.message.timestamp > now_s + CLOCK_TOLERANCE_S) {
+            self.ignores_a_change = true;
             tracing::error!(
                 topic = "lock", %file, validators = early.len(), problem = fees::too_early(&far.message, now_s),
                 "a changed fee recipient does not count before its time: check the clock, or sign the change again"
             );
         }
+        self.ignores_a_change |= !problems.is_empty();
         for problem in problems {
             tracing::error!(topic = "lock", %file, problem, "a changed fee recipient does not count");
         }
@@ -303,8 +309,10 @@ mod tests {
         assert_eq!((taken.changed.len(), taken.problems.len()), (1, 1));
         assert_eq!(state.take_from_peer(vec![scene.paying(7), scene.paying(8)], at(9)), Effective::default());
         assert_eq!(scene.start().registrations(), [scene.paying(8)]);
+        assert!(!state.ignores_a_change);
         fs::write(scene.file(), "[").expect("written");
         assert_eq!((state.take_from_file(at(9)), recipients(&state, 9)), (vec![], vec![8]));
+        assert!(state.ignores_a_change);
     }
 
     #[test]

@@ -213,8 +213,9 @@ impl Node {
             unconfined_reason,
         };
         parts.follow_lifecycle(&mut tasks, &chain, lifecycle, runtime.input_sender());
-        let Parts { host, spec, clock, .. } = parts;
+        let Parts { host, spec, clock, status, .. } = parts;
         let fee_changes = FeeChanges {
+            status,
             host: host.clone(),
             engine: runtime.input_sender(),
             spec: Arc::clone(&spec),

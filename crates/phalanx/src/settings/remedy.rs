@@ -26,11 +26,18 @@ impl Settings {
             self.follows(Rule::StartsNode) && error.contains("Stop the program that uses it");
         let ledger = self.path("slashing-ledger-file").unwrap_or_else(|| lock.with_file_name(names::LEDGER));
         let has_started = directory.join(names::LAST_START).exists();
+        let is_being_set_up = directory.join(names::SET_UP).exists();
         let directory = one_line(&directory.display().to_string());
         let lock = lock.display().to_string();
-        let no_node = format!(
-            "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
-        );
+        let no_node = if is_being_set_up {
+            format!(
+                "The set-up in {directory} is not finished: see the terminal of `phalanx up`, or run that command again"
+            )
+        } else {
+            format!(
+                "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
+            )
+        };
         let finds_no_status =
             error.contains("cannot get the node's status") && self.given("monitoring-address").is_none();
         match has_node {

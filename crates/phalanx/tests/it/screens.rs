@@ -41,7 +41,7 @@ fn the_help_groups_the_commands() {
 
 #[test]
 fn status_has_the_verdict_then_the_facts_and_then_what_to_do() {
-    for (name, code) in [("healthy", 0), ("starting", 1), ("one-dead", 0), ("stopped", 1)] {
+    for (name, code) in [("healthy", 0), ("starting", 1), ("one-dead", 0), ("stopped", 1), ("findings", 0)] {
         let said = asking(status(name), &["status"]);
         assert_screen(name, &said.stdout);
         assert_eq!(said.code, Some(code), "{name}");
@@ -49,7 +49,7 @@ fn status_has_the_verdict_then_the_facts_and_then_what_to_do() {
     crate::dialogues::assert_dialogue(
         "watch.md",
         "phalanx status",
-        &asking(status("one-dead"), &["status"]).stdout,
+        &asking(status("findings"), &["status"]).stdout,
     );
 }
 
@@ -64,4 +64,20 @@ fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
     let said = asking(told, &["deposit", "check", &directory, "--beacon-node", &nowhere()]);
     assert_screen("deposit-in-turns", &said.stdout);
     assert_eq!(said.code, Some(1));
+}
+
+#[test]
+fn an_error_has_its_remedy_on_a_line_of_help() {
+    let said = run(["status", "--data-dir=/usr"]);
+    assert_eq!(
+        said.stderr,
+        "error: There is no node in /usr\nhelp: go into the node's directory, or name it with --data-dir\n"
+    );
+}
+
+#[test]
+fn a_set_up_that_is_not_finished_is_not_taken_for_a_wrong_directory() {
+    let place = tempfile::tempdir().expect("a directory");
+    fs::create_dir(place.path().join(store::names::SET_UP)).expect("made");
+    run(["status", &format!("--data-dir={}", place.path().display())]).refused(&["is not finished"]);
 }

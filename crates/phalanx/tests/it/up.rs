@@ -444,3 +444,24 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     refusal(&machines.beacon_node, "the node of operator 3 runs another cluster lock");
     first.stop();
 }
+
+#[test]
+fn a_new_cluster_on_mainnet_begins_with_a_warning() {
+    let place = tempfile::tempdir().expect("a directory");
+    let beacon = crate::beacon_node::start(eth::Version([0; 4]));
+    let mut up = phalanx();
+    up.args([
+        "up",
+        "--new",
+        "--nodes=4",
+        "--withdrawal-address",
+        ADDRESS,
+        "--beacon-node",
+        &beacon,
+        "--no-validator-api",
+    ]);
+    let address = crate::beacon_node::nowhere().replace("http://", "").replace('/', "");
+    up.args(["--monitoring-address=127.0.0.1:0", "--p2p-tcp-address", &address, "--data-dir"])
+        .arg(place.path());
+    Running::start(&mut up).wait_for("do not stake with Phalanx on mainnet yet");
+}

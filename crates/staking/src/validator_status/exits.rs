@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use beacon::api::Validator;
-use cluster::words::{duration, eth};
+use cluster::words::eth;
 use cluster::{GroupKey, shown_address};
 use eth::{Address, Epoch};
 
@@ -175,9 +175,7 @@ fn payments(facts: &Facts, validators: &[&Validator], exit: Result<Epoch, Epoch>
     let first = after(exit.unwrap_or_else(|earliest| earliest), facts.rules.withdrawal_delay());
     let when = match facts.active {
         Some(active) if exit.is_ok() => {
-            let sweep =
-                facts.rules.time(after(first, facts.rules.sweep_epochs(active))) - facts.rules.time(first);
-            format!("within {} after about {}", duration(sweep), facts.when(first))
+            format!("by about {}", facts.when(after(first, facts.rules.sweep_epochs(active))))
         }
         _ => format!("not before {}", facts.when(first)),
     };

@@ -219,6 +219,7 @@ fn a_validator_passes_its_stages_at_the_epochs_of_the_specification() {
 fn an_exit_joins_the_queue_as_the_specification_says() {
     let mut scene = Scene::new();
     (0..3).for_each(|index| scene.register(index, Status::ActiveOngoing, 32));
+    scene.queue(&[]);
     assert!(scene.forecast(&[0, 1]).contains("epoch 1005,"));
     assert!(scene.forecast(&[0, 1, 2]).contains("epoch 1006,"));
     let mut ahead = scene.validator(2).clone();
@@ -233,7 +234,7 @@ fn an_exit_joins_the_queue_as_the_specification_says() {
              nodes running until `phalanx validators` shows \"exited\".\n\
              A validator can still be chosen for a sync committee that serves after its exit, at most until 1970-01-02 03:18:24 \
              UTC (in 37 minutes). `phalanx validators` says so then.\n\
-             32 ETH arrive at {} within 3 minutes after about 1970-01-02 09:45:36 UTC (in 7 hours).",
+             32 ETH arrive at {} by about 1970-01-02 09:48:48 UTC (in 7 hours).",
             scene.owner
         )
     );

@@ -284,7 +284,13 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         // Only the operator ends it, so its end is no news.
         (Subject::Backup, _) => with(&key, "").after(3_600),
         // A message about a failing receiver would mostly go to that receiver.
-        (Subject::Risk(Risk::AlertUndelivered(_)) | Subject::Deposit | Subject::Unknown, _) => return None,
+        (
+            Subject::Risk(Risk::AlertUndelivered(_))
+            | Subject::Deposit
+            | Subject::SyncCommittee
+            | Subject::Unknown,
+            _,
+        ) => return None,
         (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
         // `gloas` and `approval` make the alerts of these.
         (Subject::Gloas | Subject::Approval, _) => return None,

@@ -232,7 +232,7 @@ impl CheckedChange {
         // After the approval, the node runs without its sandbox until the change is over. So ask the operator to check that the suggestion
         // is genuine.
         checked.notes.push(
-            "Your node restarts, and runs without its sandbox until the change ends. So ask the author first, by phone or face to face."
+            "Your node restarts, and runs without its sandbox until the change ends. So agree on it first, by phone or face to face."
                 .to_owned(),
         );
         let last_note =

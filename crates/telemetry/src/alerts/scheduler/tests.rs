@@ -360,6 +360,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
     let mut node = Node::new();
     node.facts.changes.push(Change {
         kind: Default::default(),
+        restarts_nodes: false,
         id: "a".to_owned(),
         title: "exit\n@here".to_owned(),
         author: "operator 1".to_owned(),

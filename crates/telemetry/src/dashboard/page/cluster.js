@@ -16,7 +16,8 @@ export function showVerdict({ level, state: doing, title, facts = [], margin, no
   fill("verdict", title);
   fill("facts", facts.filter((fact) => fact !== margin?.text).map((fact) => make("li", sentence(fact))));
   // Approvals and the backup have their own panel.
-  const findings = [...troubles, ...tasks.filter((task) => task.key === "deposit")].filter((finding) => !finding.is_symptom);
+  const otherTasks = tasks.filter((task) => task.key !== "approval" && task.key !== "backup");
+  const findings = [...troubles, ...otherTasks].filter((finding) => !finding.is_symptom);
   const advice = (finding) => make("p", sentence(`${finding.cause} ${finding.consequence}`), " ", make("strong", sentence(finding.step)));
   fill("advice", findings.map(advice), isCalm && tasks.length === 0 && make("p", "Nothing to do."));
   if (!margin) return fill("margin");
