@@ -194,10 +194,8 @@ fn a_start_excuses_a_peer_only_for_a_while() {
     );
 }
 
-/// `PHALANX_WRITE_SCREENS=1` writes the file anew.
 #[test]
 fn the_words_of_each_scene_are_those_of_the_snapshot() {
-    const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/verdict/scenes.txt");
     fn next(stage: Stage, time: u64, is_fixed: bool) -> Option<NextStage> {
         Some(NextStage { stage, time: Some(time), is_fixed })
     }
@@ -256,10 +254,7 @@ fn the_words_of_each_scene_are_those_of_the_snapshot() {
         format!("# {name}: {level:?}, {state:?}\n{title}\n{}", lines.collect::<String>())
     };
     let all = scenes.map(words).join("\n");
-    if std::env::var_os("PHALANX_WRITE_SCREENS").is_some() {
-        std::fs::write(FILE, &all).expect("the snapshot can be written");
-    }
-    assert_eq!(all, std::fs::read_to_string(FILE).expect("the snapshot is there"));
+    assert!(all == include_str!("scenes.txt"), "scenes.txt differs from today's words:\n{all}");
 }
 
 #[test]

@@ -41,8 +41,8 @@ pub(crate) async fn peers(status: Arc<Status>, host: net::Host, me: PeerIndex, c
 /// A disk that hangs holds up only this task.
 pub(crate) async fn disk(status: Arc<Status>, ledger: PathBuf) {
     loop {
-        let directory = ledger.with_file_name(".");
-        let measured = tokio::task::spawn_blocking(move || store::disk::free_space(&directory)).await;
+        let ledger = ledger.clone();
+        let measured = tokio::task::spawn_blocking(move || store::disk::free_space(&ledger)).await;
         status.update(|state| state.free_bytes = measured.ok().and_then(Result::ok));
         sleep(BETWEEN_DISK_CHECKS).await;
     }
