@@ -455,7 +455,7 @@ fn a_new_cluster_on_mainnet_begins_with_a_warning() {
         "--new",
         "--nodes=4",
         "--withdrawal-address",
-        ADDRESS,
+        "0x1111111111111111111111111111111111111111",
         "--beacon-node",
         &beacon,
         "--no-validator-api",
