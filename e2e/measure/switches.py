@@ -1,30 +1,57 @@
-"""Counts the attestations that switches to new key shares lose: switches.py PHALANX [SWITCHES [SLOT_MS [VALIDATORS]]].
+"""Counts the duties that switches to new key shares lose, with default keystores.
 
-Each switch has a cluster of four nodes of its own on one rehearsal chain, and two clusters switch at each epoch's boundary. It ends with
-code 0 if no attestation is lost. See README.md.
+    switches.py PHALANX [SWITCHES [SLOT_MS [VALIDATORS]]]
+
+Each switch has its own cluster of four nodes and its own rehearsal chain. A switch comes ten epochs after its ceremony. So the clusters
+overlap, but most validators are active only around the switch. It ends with code 0 if no attestation, block or sync committee message is
+lost. LOGS names a directory that keeps the logs.
 """
 
 import json
+import os
+import shutil
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 NODES = 4
 SLOTS_PER_EPOCH = 4
-CLUSTERS_AN_EPOCH = 2
+# With this distance, no cluster has its ceremony while another one switches.
+EPOCHS_BETWEEN_CLUSTERS = 3
+# How long the rehearsal's chain takes to activate a validator whose deposit comes in the first slot of an epoch.
+ACTIVATION_EPOCHS = 7
+# These validators are deposited at once, so that they are in the sync committee that begins with epoch 16.
+EARLY_VALIDATORS = 16
+SUGGESTION_EPOCH = 4
 ADDRESS = "0x" + "12" * 20
+REWARDED_DUTIES = ("attestation", "block", "sync_message")
 
+if len(sys.argv) < 2:
+    sys.exit(__doc__)
 phalanx = sys.argv[1]
-switches, slot_ms, validators = [*map(int, sys.argv[2:]), *(20, 12_000, 8)[len(sys.argv) - 2 :]]
+switches, slot_ms, validators = [*map(int, sys.argv[2:]), *(10, 12_000, 1_000)[len(sys.argv) - 2 :]]
 epoch_s = SLOTS_PER_EPOCH * slot_ms / 1000
+
+
+@dataclass
+class Outcome:
+    """What one switch has cost. The duties are those of the last old epoch and the first new one."""
+
+    done: Counter[str]
+    lost: Counter[str]
+    slashable: int
+    absences_s: list[float]
 
 
 def free_addresses(count: int) -> list[str]:
@@ -57,79 +84,146 @@ def wait(what: str, epochs: int, holds: Callable[[], bool]) -> None:
     while not holds():
         if time.monotonic() > deadline:
             sys.exit(f"in {epochs} epochs it has not happened that {what}")
-        time.sleep(1)
+        time.sleep(slot_ms / 4000)
 
 
-def start_cluster(stack: ExitStack, place: Path, addresses: list[str]) -> None:
-    terms = ["--network=rehearsal", f"--num-validators={validators}", f"--cluster-dir={place}"]
-    run("create", "cluster", *terms, f"--withdrawal-addresses={ADDRESS}", f"--fee-recipient-addresses={ADDRESS}")
-    run("rehearsal", "deposit", place / "node0/deposit-data.json", "--address", chain)
-    for node in range(NODES):
-        directory = place / f"node{node}"
-        peers = ",".join(f"{peer}={addresses[peer]}" for peer in range(NODES) if peer != node)
-        flags = [f"--p2p-tcp-address={addresses[node]}", f"--p2p-peers={peers}", "--log-format=json"]
-        flags += [f"--monitoring-address={addresses[NODES + node]}", f"--beacon-node-endpoints=http://{chain}"]
-        flags += [f"--data-dir={directory}", f"--validator-keys-dir={directory}/validator_keys", "--no-validator-api"]
-        start(stack, directory.with_suffix(".log"), "run", *flags)
-
-
-def agree_on_new_shares(place: Path) -> None:
-    def suggestions(node: int) -> Any:
-        return json.loads(run("changes", "--json", "--data-dir", place / f"node{node}"))
-
-    run("suggest", "new-shares", "--yes", "--data-dir", place / "node0")
-    wait("all nodes have the suggestion", 2, lambda: all(suggestions(node) for node in range(NODES)))
-    for node in range(1, NODES):
-        run("approve", suggestions(node)[0]["id"], "--yes", "--data-dir", place / f"node{node}")
-
-
-def verdict() -> Any:
-    """The chain's verdict. Its tallies of the latest epochs are kept."""
-    told = json.loads(run("rehearsal", "verdict", "--json", "--address", chain))
-    tallies.update({epoch["epoch"]: epoch["duties"] for epoch in told["epochs"]})
-    return told
-
-
-def wait_for_epoch(epoch: int) -> None:
-    wait(f"epoch {epoch} begins", 20, lambda: verdict()["epoch"] >= epoch)
-
-
-def absence_s(log: Path) -> float | None:
-    """The time from the end of a node's first run until it runs again."""
+def absence_s(log: Path) -> float:
+    """The time from the node's last stop until its new key shares can sign."""
     lines = [json.loads(line) for line in log.read_text().splitlines() if line.startswith("{") and line.endswith("}")]
     times = {line["message"]: datetime.fromisoformat(line["timestamp"]).timestamp() for line in lines}
-    away = times.get("the node is running", 0) - times.get("the node has stopped", float("inf"))
-    return away if away > 0 else None
+    ready = max(times["the node is running"], times["this node signs with its own key shares"])
+    return ready - times["the node has stopped"]
 
 
-tallies: dict[int, Any] = {}
-chain, *ports = free_addresses(1 + 2 * NODES * switches)
-with ExitStack() as everything:
-    home = Path(everything.enter_context(tempfile.TemporaryDirectory()))
-    pace = [f"--slot-ms={slot_ms}", f"--slots-per-epoch={SLOTS_PER_EPOCH}"]
-    start(everything, home / "chain.log", "rehearsal", "chain", f"--address={chain}", *pace)
-    wait("the chain runs", 1, lambda: "http://" in (home / "chain.log").read_text())
-    places = [home / f"cluster{number}" for number in range(switches)]
-    for number, cluster in enumerate(places):
-        start_cluster(everything, cluster, ports[2 * NODES * number :])
-    wait("all validators are active", 12, lambda: verdict()["stages"].get("active") == switches * validators)
-    first = verdict()["epoch"]
-    for number, cluster in enumerate(places):
-        wait_for_epoch(first + number // CLUSTERS_AN_EPOCH)
-        agree_on_new_shares(cluster)
-    logs = sorted(home.glob("cluster*/node*.log"))
-    wait("all nodes have switched", 16, lambda: bool(verdict()) and all(map(absence_s, logs)))
-    wait_for_epoch(verdict()["epoch"] + 2)
+class Cluster:
+    """Four nodes and their chain."""
 
-    # The first epochs belong to the start of the nodes.
-    counted = [duties for epoch, duties in tallies.items() if epoch >= first + 3]
-    sums: Counter[tuple[str, str]] = Counter()
-    for duties in counted:
-        sums.update({(kind, key): count for kind, tally in duties.items() for key, count in tally.items()})
-    absences = sorted(absence_s(log) or 0 for log in logs)
-    print(f"{switches} switches with {validators} validators each and slots of {slot_ms} ms, in {len(counted)} epochs")
-    print(f"a node was away for {absences[len(absences) // 2]:.2f} s in the median, and {absences[-1]:.2f} s at most")
-    for kind in sorted({kind for kind, _ in sums}):
-        print(f"{kind}: {sums[kind, 'done']} done, {sums[kind, 'missed']} lost")
-    is_clean = sums["attestation", "done"] > 0 and sums["attestation", "missed"] == verdict()["slashable"] == 0
-sys.exit(0 if is_clean else 1)
+    def __init__(self, place: Path, addresses: list[str]) -> None:
+        self.place = place
+        self.chain, *self.addresses = addresses
+        self.nodes = [place / f"node{node}" for node in range(NODES)]
+        terms = ["--network=rehearsal", f"--num-validators={validators}", f"--cluster-dir={place}"]
+        run("create", "cluster", *terms, f"--withdrawal-addresses={ADDRESS}", f"--fee-recipient-addresses={ADDRESS}")
+
+    def start(self, stack: ExitStack) -> None:
+        pace = [f"--slot-ms={slot_ms}", f"--slots-per-epoch={SLOTS_PER_EPOCH}"]
+        start(stack, self.place / "chain.log", "rehearsal", "chain", f"--address={self.chain}", *pace)
+        wait("the chain runs", 1, lambda: "http://" in (self.place / "chain.log").read_text())
+        self.deposit(slice(EARLY_VALIDATORS))
+        for node, directory in enumerate(self.nodes):
+            peers = ",".join(f"{peer}={self.addresses[peer]}" for peer in range(NODES) if peer != node)
+            flags = [f"--p2p-tcp-address={self.addresses[node]}", f"--p2p-peers={peers}", "--log-format=json"]
+            flags += [
+                f"--monitoring-address={self.addresses[NODES + node]}",
+                f"--beacon-node-endpoints=http://{self.chain}",
+            ]
+            flags += [
+                f"--data-dir={directory}",
+                f"--validator-keys-dir={directory}/validator_keys",
+                "--no-validator-api",
+            ]
+            start(stack, directory.with_suffix(".log"), "run", *flags, "--p2p-port-mapping=false")
+        wait(
+            "all nodes run",
+            2,
+            lambda: all("the node is running" in node.with_suffix(".log").read_text() for node in self.nodes),
+        )
+
+    def make_new_shares(self) -> int:
+        """Returns the last epoch of the old key shares."""
+
+        def suggestions(node: Path) -> Any:
+            return json.loads(run("changes", "--json", "--data-dir", node))
+
+        author, *others = self.nodes
+        run("suggest", "new-shares", "--yes", "--data-dir", author)
+        wait("all nodes have the suggestion", 2, lambda: all(map(suggestions, others)))
+        for node in others:
+            run("approve", suggestions(node)[0]["id"], "--yes", "--data-dir", node)
+        history = author / ".phalanx.next/node/signing-history.json"
+        wait("the ceremony ends", 16, history.exists)
+        return int(json.loads(history.read_text())["data"][0]["signed_attestations"][0]["target_epoch"])
+
+    def deposit(self, part: slice) -> None:
+        deposits = json.loads((self.nodes[0] / "deposit-data.json").read_text())[part]
+        if deposits:
+            file = self.place / "deposits.json"
+            file.write_text(json.dumps(deposits))
+            run("rehearsal", "deposit", file, "--address", self.chain)
+
+    def verdict(self) -> Any:
+        return json.loads(run("rehearsal", "verdict", "--json", "--address", self.chain))
+
+    def wait_for_epoch(self, epoch: int) -> None:
+        wait(f"epoch {epoch} begins", 16, lambda: self.verdict()["epoch"] >= epoch)
+
+    def switch(self) -> Outcome:
+        with ExitStack() as stack:
+            self.start(stack)
+            self.wait_for_epoch(SUGGESTION_EPOCH)
+            last = self.make_new_shares()
+            self.wait_for_epoch(last - 1 - ACTIVATION_EPOCHS)
+            self.deposit(slice(EARLY_VALIDATORS, None))
+            self.wait_for_epoch(last)
+            if self.verdict()["stages"].get("active") != validators:
+                sys.exit("the validators are not active before the switch")
+            wait(
+                "the first new epoch is counted",
+                4,
+                lambda: self.verdict()["counted_until_slot"] >= (last + 2) * SLOTS_PER_EPOCH,
+            )
+            verdict = self.verdict()
+        outcome = Outcome(
+            Counter(), Counter(), verdict["slashable"], [absence_s(node.with_suffix(".log")) for node in self.nodes]
+        )
+        for epoch in verdict["epochs"]:
+            if epoch["epoch"] in (last, last + 1):
+                outcome.done.update({kind: tally["done"] for kind, tally in epoch["duties"].items()})
+                outcome.lost.update({kind: tally["missed"] for kind, tally in epoch["duties"].items()})
+        print(
+            f"{self.place.name}: away for {max(outcome.absences_s):.2f} s, lost {dict(+outcome.lost)}", file=sys.stderr
+        )
+        return outcome
+
+
+def measure(home: Path) -> list[Outcome]:
+    each = 1 + 2 * NODES
+    addresses = free_addresses(each * switches)
+    clusters = [Cluster(home / f"cluster{number}", addresses[each * number :]) for number in range(switches)]
+
+    def switch_in_turn(number: int) -> Outcome:
+        time.sleep(number * EPOCHS_BETWEEN_CLUSTERS * epoch_s)
+        return clusters[number].switch()
+
+    with ThreadPoolExecutor(switches) as threads:
+        return list(threads.map(switch_in_turn, range(switches)))
+
+
+def keep_logs(home: Path, target: Path) -> None:
+    target.mkdir(exist_ok=True)
+    for log in home.glob("*/*.log"):
+        shutil.copy(log, target / f"{log.parent.name}-{log.name}")
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as home:
+        try:
+            outcomes = measure(Path(home))
+        finally:
+            if "LOGS" in os.environ:
+                keep_logs(Path(home), Path(os.environ["LOGS"]))
+    done: Counter[str] = sum((outcome.done for outcome in outcomes), Counter())
+    lost: Counter[str] = sum((outcome.lost for outcome in outcomes), Counter())
+    absences = [absence for outcome in outcomes for absence in outcome.absences_s]
+    slashable = sum(outcome.slashable for outcome in outcomes)
+    print(f"{switches} switches with {validators} validators each and slots of {slot_ms} ms")
+    print(f"{slashable} slashable messages")
+    print(f"a node was away for {statistics.median(absences):.2f} s in the median, and {max(absences):.2f} s at most")
+    for kind in sorted(done | lost):
+        print(f"{kind}: {done[kind]} done, {lost[kind]} lost")
+    is_clean = slashable == 0 and all(done[kind] > 0 and lost[kind] == 0 for kind in REWARDED_DUTIES)
+    sys.exit(0 if is_clean else 1)
+
+
+if __name__ == "__main__":
+    main()
