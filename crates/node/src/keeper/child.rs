@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::files::{self, Files};
+use super::files::{self, CurrentFiles};
 use super::link::{self, Link};
 use crate::Config;
 
@@ -85,7 +85,7 @@ pub(crate) async fn run(
     // `command` still holds copies of the child's sockets and pipe. Close these copies, so that we see end-of-file when the child exits.
     drop(command);
 
-    let files = Files::of(config, program.log.as_deref());
+    let files = CurrentFiles::new(config, program.log);
     // These channels carry no message. Each thread drops its sender when it ends, which wakes the receiver.
     let (files_alive, files_have_ended) = oneshot::channel::<()>();
     std::thread::Builder::new().name("files".to_owned()).spawn(move || {
@@ -161,7 +161,7 @@ fn is_inherited(name: &str) -> bool {
 }
 
 /// Runs the file broker for the node. Logs each refused path once, up to `MOST_REFUSALS` paths.
-fn serve_files(socket: &OwnedFd, files: &Files) {
+fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
     let logged_paths = parking_lot::Mutex::new(BTreeSet::new());
     let log_refusal = |path: &Path| {
         let mut logged_paths = logged_paths.lock();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use confinement::Right;
+use parking_lot::Mutex;
 use store::names;
 use store::row::{Access, Shape};
 
@@ -43,8 +44,39 @@ const READABLE: [&str; 9] = [
     "/nix/store",
 ];
 
+/// The file access rights of a confined node, also after its working directory has been renamed.
+///
+/// The broker compares absolute paths. A new name of the working directory changes the absolute path of each relative one, so the rights
+/// are then derived again. The node itself cannot rename a directory.
+pub(super) struct CurrentFiles {
+    config: Config,
+    log: Option<PathBuf>,
+    /// The working directory, and the rights that were derived in it.
+    derived: Mutex<(Option<PathBuf>, Files)>,
+}
+
+impl CurrentFiles {
+    pub(super) fn new(config: &Config, log: Option<PathBuf>) -> CurrentFiles {
+        let working_directory = std::env::current_dir().ok();
+        let files = Files::of(config, log.as_deref());
+        CurrentFiles { config: config.clone(), log, derived: Mutex::new((working_directory, files)) }
+    }
+
+    /// Returns the node's right to `path`, or `None` if the node has no access.
+    pub(super) fn right(&self, path: &Path) -> Option<Right> {
+        let mut derived = self.derived.lock();
+        let (derived_in, files) = &mut *derived;
+        let working_directory = std::env::current_dir().ok();
+        if working_directory != *derived_in {
+            *derived_in = working_directory;
+            *files = Files::of(&self.config, self.log.as_deref());
+        }
+        files.right(path)
+    }
+}
+
 /// The file access rights of a confined node. All paths are absolute.
-pub(super) struct Files {
+struct Files {
     rights_by_path: BTreeMap<PathBuf, Right>,
     /// Directories whose files the node may write.
     writable_directories: Vec<PathBuf>,
@@ -54,7 +86,7 @@ pub(super) struct Files {
 
 impl Files {
     /// Derives the node's access rights from its configuration and from the table in `store::names`.
-    pub(super) fn of(config: &Config, log: Option<&Path>) -> Files {
+    fn of(config: &Config, log: Option<&Path>) -> Files {
         let data = &config.data;
         let path_of = |name| match name {
             names::PRIVATE_KEY => absolute(&config.private_key_file),
@@ -114,7 +146,7 @@ impl Files {
     }
 
     /// Returns the node's right to `path`, or `None` if the node has no access.
-    pub(super) fn right(&self, path: &Path) -> Option<Right> {
+    fn right(&self, path: &Path) -> Option<Right> {
         if let Some(right) = self.rights_by_path.get(path) {
             return Some(*right);
         }

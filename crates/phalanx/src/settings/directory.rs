@@ -167,7 +167,14 @@ impl Settings {
     }
 
     fn directory(&mut self) -> anyhow::Result<PathBuf> {
-        let current = || std::env::current_dir().context("cannot find the current directory");
+        // The whole path reads better in messages. But a node keeps running when its directory is renamed, and has to find its files then.
+        let starts_node = self.follows(Rule::StartsNode);
+        let current = || {
+            if starts_node {
+                return Ok(PathBuf::from("."));
+            }
+            std::env::current_dir().context("cannot find the current directory")
+        };
         let default = Path::new(DEFAULT);
         let is_up = self.follows(Rule::SetsUpNode);
         let has_lock = |directory: &Path| directory.join(names::LOCK).exists();

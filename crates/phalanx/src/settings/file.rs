@@ -56,9 +56,9 @@ impl Settings {
         let own_name = |key: &str| own.iter().find(|(flag, _)| *flag == key).map(|(_, name)| *name);
         if self.path("config-file").as_ref() == Some(path) {
             for (key, value) in &mut pairs {
-                if let Some(name) = own_name(key) {
-                    *value = std::path::absolute(path.with_file_name(name))?.display().to_string();
-                }
+                let Some(name) = own_name(key) else { continue };
+                // A relative path stays relative, so that a node finds the file after its working directory is renamed.
+                *value = Path::new(".").join(path.with_file_name(name)).display().to_string();
             }
         } else {
             let is_elsewhere = names_another_lock(path, &pairs);

@@ -156,3 +156,28 @@ fn refuse(call: libc::c_long) -> std::io::Result<()> {
 fn only_a_keeper_starts_the_confined_process() {
     finish(phalanx().arg("--confined")).refused(&["only a node starts this command"]);
 }
+
+#[test]
+#[ignore = "needs Landlock and seccomp"]
+fn a_node_finds_its_files_after_its_working_directory_is_renamed() {
+    require_confinement();
+    for (command_name, started_in, flags) in
+        [("run", ".", &["--data-dir=node0"][..]), ("run", "node0", &[]), ("up", "node0", &[])]
+    {
+        let (_place, cluster) = crate::program::create(&[]);
+        let mut command = phalanx();
+        command.current_dir(cluster.join(started_in)).arg(command_name).args(flags);
+        command.args(["--beacon-node-endpoints", &beacon_node::start(HOODI), "--p2p-port-mapping=false"]);
+        command.args(
+            ["monitoring", "validator-api", "p2p-tcp"].map(|port| format!("--{port}-address=127.0.0.1:0")),
+        );
+        let (mut keeper, _) = start(&mut command);
+        let renamed = cluster.with_file_name("renamed");
+        fs::rename(&cluster, &renamed).expect("renamed");
+
+        let suggestion = ["suggest", "fee-recipient", "--gas-limit=61000000", "--yes"];
+        finish(phalanx().current_dir(renamed.join("node0")).args(suggestion)).well();
+        keeper.wait_for("the suggestion to change the fee recipient");
+        assert_eq!(keeper.end("TERM").0, Some(0));
+    }
+}
