@@ -50,4 +50,6 @@ pub enum StoredFile {
     Watermarks,
     /// The suggested changes and their answers.
     Suggestions,
+    /// The changed fee recipients.
+    FeeRecipients,
 }

@@ -122,6 +122,7 @@ async fn run(
         ceremony: Ceremony::new(Arc::clone(context)),
         combining: Combining::new(Arc::clone(context)),
         recorded: BTreeSet::new(),
+        failed_records: BTreeSet::new(),
         recovery,
     };
     let mut exchange = Exchange::start(context).await?;
@@ -148,6 +149,8 @@ struct Changes<'a> {
     combining: Combining,
     /// The suggestions that `record_exits` has already written to the record of exits.
     recorded: BTreeSet<Id>,
+    /// The suggestions for which that write has failed. It is repeated, but logged only once.
+    failed_records: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
 }
 
@@ -203,8 +206,17 @@ impl Changes<'_> {
             }
             let Some(exit_holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
             let addition = ExitRecord::of(exit_holder, &entry.content().exits_to_sign(board.lock()));
-            crate::exit_record::note(&self.recovery.context.config.data, &addition);
-            self.recorded.insert(entry.id);
+            match store::exit_record::add(&self.recovery.context.config.data, &addition) {
+                Ok(()) => {
+                    self.recorded.insert(entry.id);
+                }
+                Err(error) => {
+                    let is_first_failure = self.failed_records.insert(entry.id);
+                    if is_first_failure {
+                        crate::exit_record::log_failure(&error);
+                    }
+                }
+            }
         }
     }
 

@@ -12,11 +12,11 @@ pub(crate) fn note_sent(data: &DataDirectory, set: &PartialSet) {
             exits.push((*key, exit));
         }
     }
-    note(data, &ExitRecord::of(Holder::Cluster, &exits));
+    if let Err(error) = store::exit_record::add(data, &ExitRecord::of(Holder::Cluster, &exits)) {
+        log_failure(&error);
+    }
 }
 
-pub(crate) fn note(data: &DataDirectory, news: &ExitRecord) {
-    if let Err(error) = store::exit_record::add(data, news) {
-        tracing::warn!(topic = "exit", %error, "cannot record who has got signatures of exits");
-    }
+pub(crate) fn log_failure(error: &store::Error) {
+    tracing::warn!(topic = "exit", %error, "cannot record who has got signatures of exits");
 }

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::risk::Risk;
+use diagnosis::risk::{Risk, StoredFile};
 use duty::Input;
 use eth::{Epoch, SignedValidatorRegistration, Spec};
 use futures::StreamExt as _;
@@ -103,6 +103,8 @@ impl FeeChanges {
                     let changed;
                     (state, changed) = run_blocking(state, move |state| state.take_from_file(now)).await;
                     self.status.note_risk(Risk::FeeChangeIgnored, state.ignores_a_change);
+                    self.status
+                        .note_risk(Risk::Unstored(StoredFile::FeeRecipients), state.is_ahead_of_files());
                     self.announce_changes(&mut state, &changed, "the file").await;
                 }
                 Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),

@@ -4,8 +4,6 @@
 //! - whether the node was restored,
 //! - whether the operator has confirmed the restored key shares.
 
-use std::fs;
-
 use change::BackupNeed;
 use eth::Root;
 
@@ -84,8 +82,8 @@ pub fn mark_restored(data: &DataDirectory) -> Result<(), Error> {
 ///
 /// Errors are ignored. A leftover marker only makes the next start more cautious, and a leftover confirmation expires after a day.
 pub fn remove_restored_marker(data: &DataDirectory) {
-    let _ = fs::remove_file(data.path(names::RESTORED));
-    let _ = fs::remove_file(data.path(names::SHARES_CONFIRMED));
+    let _ = directory::remove_durably(&data.path(names::RESTORED));
+    let _ = directory::remove_durably(&data.path(names::SHARES_CONFIRMED));
 }
 
 /// Records the operator's confirmation that the key shares of this lock have not expired. `now` is in Unix seconds.
@@ -108,6 +106,8 @@ pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64>
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -222,7 +222,7 @@ impl StoredBoard {
         self.board.drop_consent(id);
         if self.handled_files.remove(&name) {
             // If the removal fails, the next `refresh` finds the file again, and the caller retries.
-            let _ = fs::remove_file(self.directory.join(name));
+            let _ = crate::directory::remove_durably(&self.directory.join(name));
         }
     }
 

@@ -204,6 +204,18 @@ fn write_owned_like(path: &Path, bytes: &[u8], mode: u32, model: Option<&fs::Met
     })
 }
 
+/// Deletes a file if it exists, and waits until a power loss cannot bring it back.
+///
+/// # Errors
+/// The file cannot be deleted, or its directory cannot be synced.
+pub fn remove_durably(path: &Path) -> Result<(), Error> {
+    match fs::remove_file(path) {
+        Ok(()) => sync_directory(&path.with_file_name(".")),
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(cause) => Err(write_error(path, cause)),
+    }
+}
+
 /// Waits until the directory entries are on disk.
 pub(crate) fn sync_directory(directory: &Path) -> Result<(), Error> {
     fs::File::open(directory)

@@ -189,8 +189,8 @@ impl ExitStore {
     /// Deletes the files that mark this exit as cancelled. Call this when the operator signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
         for note in exits::notes_against(*key, epoch) {
-            // Usually the note does not exist.
-            let _ = fs::remove_file(self.note_path(&note));
+            // A leftover note keeps only this node from publishing the exit.
+            let _ = directory::remove_durably(&self.note_path(&note));
         }
     }
 

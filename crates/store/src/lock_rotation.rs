@@ -410,8 +410,7 @@ impl UnusedSharesMarker {
     /// # Errors
     /// The marker cannot be deleted.
     pub fn remove(&self) -> Result<(), Error> {
-        remove_file(&self.0)?;
-        sync_parent(&self.0)
+        crate::directory::remove_durably(&self.0)
     }
 }
 

@@ -83,6 +83,11 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
             "It takes no part in a change of the cluster.",
             check_directory,
         ),
+        Risk::Unstored(StoredFile::FeeRecipients) => with(
+            "The node cannot store a change of the fee recipients",
+            "After a restart it uses the former address until a peer tells it the new one.",
+            check_directory,
+        ),
         Risk::AlertUndelivered(position) => with(
             &format!("The latest alert has not reached receiver number {} of --notify", position + 1),
             "You may not hear of a failure.",

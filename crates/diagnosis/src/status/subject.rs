@@ -77,7 +77,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 51] {
+fn names(position: usize) -> [(Subject, &'static str); 52] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -129,6 +129,7 @@ fn names(position: usize) -> [(Subject, &'static str); 51] {
         (Subject::Risk(Risk::Unstored(StoredFile::Brake)), "brake_file"),
         (Subject::Risk(Risk::Unstored(StoredFile::Watermarks)), "watermarks_file"),
         (Subject::Risk(Risk::Unstored(StoredFile::Suggestions)), "suggestions_file"),
+        (Subject::Risk(Risk::Unstored(StoredFile::FeeRecipients)), "fees_file"),
         (Subject::Risk(Risk::AlertUndelivered(position)), "receiver"),
     ]
 }

@@ -127,7 +127,7 @@ async fn combine(
 }
 
 /// Hands new registrations to the fee recipient task. That task stores them, and sends them to the peers. This function waits until these
-/// registrations, or newer ones, are in effect.
+/// registrations, or newer ones, are in effect and on the disk.
 async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {
@@ -138,7 +138,7 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
     };
     // The fee task treats our own registrations like a peer's.
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
-    while !registrations.iter().all(is_in_effect) {
+    while !registrations.iter().all(is_in_effect) || context.registrations.has_unstored_changes() {
         tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
     }
 }

@@ -38,7 +38,10 @@ pub(crate) struct FeeState {
     next_due: Option<u64>,
     /// Whether that file is unreadable, or has a change that does not count.
     pub(super) ignores_a_change: bool,
+    /// The verified registrations that could not be added to that file yet, by validator and timestamp.
+    unstored: BTreeMap<(GroupKey, u64), SignedValidatorRegistration>,
     former_file: PathBuf,
+    is_former_file_outdated: bool,
     preferences: PreferenceStore,
     /// The fee recipients that are valid only because published proposer preferences name them, each with the epoch of its
     /// proposal.
@@ -64,7 +67,9 @@ impl FeeState {
             read_at: None,
             next_due: None,
             ignores_a_change: false,
+            unstored: BTreeMap::new(),
             former_file: former::path(&config.data),
+            is_former_file_outdated: false,
             preferences,
             honoured: Vec::new(),
         };
@@ -113,8 +118,18 @@ impl FeeState {
         self.registrations.changed().into_values().collect()
     }
 
-    /// Takes what the operator has added to the file and what has become due there, and returns it.
+    /// Whether a restart would forget something, because a write has failed.
+    pub(super) fn is_ahead_of_files(&self) -> bool {
+        !self.unstored.is_empty() || self.is_former_file_outdated
+    }
+
+    /// Repeats the writes that have failed. Then takes what the operator has added to the file and what has become due there, and
+    /// returns it.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
+        self.store_registrations();
+        if self.is_former_file_outdated {
+            self.store_former_recipients();
+        }
         let changed = self.read_new_registrations(now.unix_s);
         self.apply(&changed, now.epoch);
         changed.into_values().collect()
@@ -133,18 +148,31 @@ impl FeeState {
         // Nodes take a lock with more validators one after the other.
         sent.retain(|one| self.in_lock.contains_key(&GroupKey(one.message.pubkey)));
         let mut effective = self.verify_newer_registrations(sent, now.unix_s + CLOCK_TOLERANCE_S);
-        let taken: Vec<_> = effective.changed.values().copied().collect();
+        for (key, registration) in &effective.changed {
+            self.unstored.insert((*key, registration.message.timestamp), *registration);
+        }
+        // The change counts even if this write fails. Otherwise the node would send fees to the former address, and refuse its peers'
+        // blocks.
+        self.store_registrations();
         effective.changed.retain(|_, one| one.message.timestamp <= now.unix_s);
         self.apply(&effective.changed, now.epoch);
-        if !taken.is_empty()
-            && let Err(error) = fees::add(&self.overrides_file, &taken)
-        {
-            tracing::warn!(
-                topic = "lock", %error,
-                "cannot store changed fee recipients: after a restart the node has to learn them from its peers again"
-            );
-        }
         effective
+    }
+
+    fn store_registrations(&mut self) {
+        if self.unstored.is_empty() {
+            return;
+        }
+        let registrations: Vec<_> = self.unstored.values().copied().collect();
+        let has_failed_before = self.registrations.has_unstored_changes();
+        match fees::add(&self.overrides_file, &registrations) {
+            Ok(()) => self.unstored.clear(),
+            Err(_) if has_failed_before => {}
+            Err(error) => {
+                tracing::warn!(topic = "lock", %error, "the node cannot store changed fee recipients, and keeps trying")
+            }
+        }
+        self.registrations.set_has_unstored_changes(!self.unstored.is_empty());
     }
 
     /// A file that cannot be used changes nothing.
@@ -206,11 +234,15 @@ impl FeeState {
         self.store_former_recipients();
     }
 
-    fn store_former_recipients(&self) {
+    fn store_former_recipients(&mut self) {
         let json = former::to_json(&self.validators);
-        if let Err(error) = directory::replace_file(&self.former_file, &json, 0o644) {
-            tracing::warn!(topic = "lock", %error, "cannot store the former fee recipients");
+        let written = directory::replace_file(&self.former_file, &json, 0o644);
+        if let Err(error) = &written
+            && !self.is_former_file_outdated
+        {
+            tracing::warn!(topic = "lock", %error, "the node cannot store the former fee recipients, and keeps trying");
         }
+        self.is_former_file_outdated = written.is_err();
     }
 }
 
@@ -313,6 +345,29 @@ mod tests {
         fs::write(scene.file(), "[").expect("written");
         assert_eq!((state.take_from_file(at(9)), recipients(&state, 9)), (vec![], vec![8]));
         assert!(state.ignores_a_change);
+    }
+
+    #[test]
+    fn a_change_that_cannot_be_stored_is_not_done_until_a_later_write_succeeds() {
+        let scene = Scene::new();
+        let mut state = scene.start();
+        let files = [scene.file(), former::path(&scene.config.data)];
+        for file in &files {
+            fs::create_dir(file).expect("it is in the file's way");
+        }
+        state.take_from_peer(vec![scene.paying(7)], at(LATER));
+        state.take_from_file(at(LATER));
+        assert_eq!(state.registrations(), [scene.paying(7)]);
+        assert!(state.is_ahead_of_files() && state.registrations.has_unstored_changes());
+
+        for file in &files {
+            fs::remove_dir(file).expect("removed");
+        }
+        state.take_from_file(at(LATER));
+        assert!(!state.is_ahead_of_files() && !state.registrations.has_unstored_changes());
+        let restarted = scene.start();
+        assert_eq!(restarted.registrations(), [scene.paying(7)]);
+        assert_eq!(recipients(&restarted, LATER), recipients(&state, LATER));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::fees::PeerNews;
 
 impl Runtime {
     pub(super) fn on_job_result(&mut self, input: Input) {
-        let are_validators_known = matches!(input, Input::Resolved(_));
+        let stored_exits = self.take_submittable_exits(&input);
         self.delete_published_exits(&input);
         if let Input::Published { duty, .. } = &input
             && duty.kind == DutyKind::Attester
@@ -34,13 +34,19 @@ impl Runtime {
         {
             self.on_job_result(published);
         }
-        if are_validators_known {
-            for exit in std::mem::take(&mut self.stored_exits) {
-                // The answer is dropped: no client waits for it.
-                let request = self.new_request();
-                self.step(Input::Submit { request, submission: Submission::Exit(exit) });
-            }
+        for exit in stored_exits {
+            // The answer is dropped: no client waits for it.
+            let request = self.new_request();
+            self.step(Input::Submit { request, submission: Submission::Exit(exit) });
         }
+    }
+
+    /// Takes the stored exits of the validators that this input makes known. The engine would refuse the others, so they wait.
+    fn take_submittable_exits(&mut self, input: &Input) -> Vec<eth::SignedVoluntaryExit> {
+        let Input::Resolved(duties) = input else { return Vec::new() };
+        self.stored_exits
+            .extract_if(.., |exit| duties.validators.contains_key(&exit.message.validator_index))
+            .collect()
     }
 
     /// Deletes partial exits once the complete ones are stored, whether or not a beacon node has taken those.

@@ -38,7 +38,7 @@ pub(super) fn save<T: Serialize>(path: &Path, value: &T) -> Result<(), Error> {
 
 /// Removes a file, so that the next run starts over.
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
-    std::fs::remove_file(path).map_err(|cause| store::Error::Write { path: path.to_owned(), cause }.into())
+    Ok(directory::remove_durably(path)?)
 }
 
 /// The node's key, which is made at the first call.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::{BatchContext, Check, GroupKey, Lock, Sequential};
 use eth::SignedValidatorRegistration;
@@ -49,6 +50,7 @@ pub struct Registrations {
     verdict: Shared<BoxFuture<'static, Verdict>>,
     /// Newer, verified registrations that replace those in the lock.
     changed: Arc<Mutex<BTreeMap<GroupKey, SignedValidatorRegistration>>>,
+    has_unstored_changes: Arc<AtomicBool>,
 }
 
 impl Registrations {
@@ -59,7 +61,12 @@ impl Registrations {
 
     fn of_verified(registrations: VerifiedRegistrations) -> Registrations {
         let verdict = std::future::ready(Ok(registrations)).boxed().shared();
-        Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
+        Registrations {
+            lock_file: PathBuf::new(),
+            verdict,
+            changed: Arc::default(),
+            has_unstored_changes: Arc::default(),
+        }
     }
 
     /// Starts to verify the lock's registrations on a background thread. Call this after all other checks of the lock have passed.
@@ -84,12 +91,27 @@ impl Registrations {
                 shutdown.cancel();
             }
         });
-        Registrations { lock_file: lock_file.to_owned(), verdict, changed: Arc::default() }
+        Registrations {
+            lock_file: lock_file.to_owned(),
+            verdict,
+            changed: Arc::default(),
+            has_unstored_changes: Arc::default(),
+        }
     }
 
     /// Replaces the validators' registrations with newer registrations, which the caller has verified.
     pub fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
         self.changed.lock().extend(newer);
+    }
+
+    /// Notes whether a restart would lose a change, because its file could not be written.
+    pub fn set_has_unstored_changes(&self, has_any: bool) {
+        self.has_unstored_changes.store(has_any, Ordering::SeqCst);
+    }
+
+    /// Whether a restart would lose a change.
+    pub fn has_unstored_changes(&self) -> bool {
+        self.has_unstored_changes.load(Ordering::SeqCst)
     }
 
     /// Returns the registrations that replace those in the lock.

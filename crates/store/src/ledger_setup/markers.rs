@@ -10,7 +10,6 @@
 //! rollback check has passed.
 
 use std::path::PathBuf;
-use std::{fs, io};
 
 use eth::Epoch;
 use slashing::Interchange;
@@ -109,11 +108,7 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
 /// # Errors
 /// The marker cannot be deleted.
 pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
-    let path = data.path(names::KEYS_WATCHED);
-    match fs::remove_file(&path) {
-        Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(Error::Write { path, cause }),
-        _ => Ok(()),
-    }
+    directory::remove_durably(&data.path(names::KEYS_WATCHED))
 }
 
 /// Whether the history's last attestation is before the current epoch. If so, the keys were used elsewhere and need a doppelganger check.
@@ -179,12 +174,14 @@ pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
 /// Deletes the Charon marker file. The marker means that the ledger may lack the signatures of an earlier Charon node. Call this once the
 /// ledger is trusted.
 pub fn remove_charon_marker(data: &DataDirectory) {
-    // Usually there is no marker.
-    let _ = fs::remove_file(data.path(names::AFTER_CHARON));
+    // A leftover marker only makes the next start more cautious.
+    let _ = directory::remove_durably(&data.path(names::AFTER_CHARON));
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use cluster::GroupKey;
     use eth::{PublicKeyBytes, Root};
     use serde_json::{Value, json};
