@@ -8,7 +8,7 @@ use eth::{Epoch, SignatureBytes};
 use qbft::PeerIndex;
 
 use crate::content::Content;
-use crate::end::Ends;
+use crate::end::{Ends, reports_needed};
 use crate::entry::{Entry, State};
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::refusal::Refusal;
@@ -118,6 +118,37 @@ impl Board {
     /// Returns the suggestion with this ID, together with its statements.
     pub fn entry(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id)
+    }
+
+    /// Whether this node has begun the suggestion's ceremony, and has neither given it up nor switched to its lock.
+    pub fn is_in_ceremony_of(&self, entry: &Entry) -> bool {
+        self.ceremony == Some(entry.id)
+    }
+
+    /// Returns the latest suggestion that asks for the same as `content`, if this operator has made or approved it, and it has not failed.
+    ///
+    /// An operator who repeats an interrupted command means that suggestion. A second one would conflict with it, or split the approvals.
+    pub fn repeated_by(&self, content: &Content, now: u64) -> Option<&Entry> {
+        let is_repeated = |entry: &&Entry| {
+            let is_backed = entry.author == self.me || entry.approved().contains(&self.me);
+            is_backed && entry.content().asks_the_same_as(content) && self.still_stands(entry, now)
+        };
+        self.entries().into_iter().rfind(is_repeated)
+    }
+
+    /// Whether a new suggestion of the same change would add nothing to this one.
+    fn still_stands(&self, entry: &Entry, now: u64) -> bool {
+        match entry.state(now) {
+            // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
+            // if an operator has dropped out, or if this operator has dropped the exit since.
+            State::Open | State::Agreed if entry.has(Kind::Signatures, self.me) => {
+                entry.against().is_empty() && !entry.content().publishes_exits()
+            }
+            State::Open | State::Agreed => !entry.against().contains(&self.me),
+            // A later change may have undone a change that keeps the lock.
+            State::Done => entry.content().changes_lock(),
+            _ => false,
+        }
     }
 
     /// Whether this node's operator still has to answer the suggestion.
@@ -428,7 +459,7 @@ impl Board {
             needed: content.check(&self.lock, *created)?,
             suggestion: suggestion.clone(),
             statements: BTreeMap::new(),
-            faults: qbft::faults(self.nodes.len()),
+            reports_needed: reports_needed(self.nodes.len()),
             has_consent: false,
             is_finished: false,
             is_void: self.void.contains(&id),

@@ -345,6 +345,18 @@ impl Content {
         other.validator_positions().iter().any(|position| own_validators.contains(position))
     }
 
+    /// Whether the two changes differ at most in the time at which they were suggested.
+    pub(crate) fn asks_the_same_as(&self, other: &Content) -> bool {
+        match (self, other) {
+            (Content::Fees { groups: own, .. }, Content::Fees { groups: others, .. }) => own == others,
+            (Content::Exit { validators: own, .. }, Content::Exit { validators: others, .. }) => {
+                own == others
+            }
+            (Content::Builders(own), Content::Builders(others)) => own.builders == others.builders,
+            _ => self == other,
+        }
+    }
+
     /// Whether the change publishes voluntary exits. False if the change only writes the exits to files.
     pub fn publishes_exits(&self) -> bool {
         matches!(self, Content::Exit { .. })

@@ -26,6 +26,10 @@ const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 /// The most reports that one message carries. All reports about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
+/// For how many epochs after its removal an operator's node is visited. That is 30 days on mainnet. A removed node stops for good, so it
+/// may never confirm that it has the proof. A node that comes back later gets the proof when it dials one of its former peers.
+const VISIT_EPOCHS: u64 = 6_750;
+
 /// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
 pub type SharesTag = [u8; 8];
 
@@ -134,16 +138,19 @@ struct StoredLock {
     removals: Vec<Statement>,
 }
 
+/// Returns how many matching reports prove that the lock of a cluster of this size was replaced.
+pub(crate) fn reports_needed(nodes: usize) -> usize {
+    // A cluster of three nodes has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
+    // reports are always possible, because every ceremony has at least two participants.
+    if nodes == 3 { 2 } else { qbft::faults(nodes) + 1 }
+}
+
 impl Reports {
-    /// Returns the change that has replaced `lock` (its [`End`]), if that change is proven. A proof needs f + 1 matching reports. In a
-    /// cluster of three or more nodes, it also needs at least two reports.
+    /// Returns the change that has replaced `lock` (its [`End`]), if that change is proven.
     fn proven_end(&self, lock: &LockSummary) -> Option<End> {
-        // A cluster of three nodes has f = 0, but must still require two reports. Otherwise one stolen node key could stop the other two
-        // nodes. Two reports are always possible, because every ceremony has at least two participants.
-        let min_tolerated_liars = if lock.nodes.len() > 2 { 1 } else { 0 };
-        let tolerated_liars = qbft::faults(lock.nodes.len()).max(min_tolerated_liars);
+        let needed = reports_needed(lock.nodes.len());
         let reported_ends = || self.by_key.values().map(|(end, _)| *end);
-        let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() > tolerated_liars;
+        let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() >= needed;
         // Prefer a change that replaced the key shares. Only such a change has a `last_epoch`, and `Some` sorts above `None`.
         reported_ends().filter(is_proven).max()
     }
@@ -442,12 +449,18 @@ impl Ends {
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of removed operators: the nodes that are in a former lock, but not in the present lock. A former lock counts only
-    /// if there is proof that its key shares were replaced. The returned nodes may not know yet that they were removed.
-    pub fn removed_nodes(&self) -> BTreeSet<NodePublicKey> {
+    /// Returns the nodes of recently removed operators: the nodes that are in a former lock, but not in the present lock. A former lock
+    /// counts only if there is proof that its key shares were replaced. The returned nodes may not know yet that they were removed.
+    pub fn recently_removed_nodes(&self, now: Epoch) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
-        let former_nodes = self.locks_with_replaced_shares().flat_map(|lock| &lock.nodes);
-        former_nodes.filter(|node| !present.nodes.contains(node)).copied().collect()
+        let mut removed = BTreeSet::new();
+        for (lock, reports) in &self.locks {
+            let Some(last_epoch) = reports.proven_end(lock).and_then(|end| end.last_epoch) else { continue };
+            if now.0 <= last_epoch.0.saturating_add(VISIT_EPOCHS) {
+                removed.extend(lock.nodes.iter().filter(|node| !present.nodes.contains(node)));
+            }
+        }
+        removed
     }
 
     /// Returns the locks whose key shares have no proven replacement yet. The node asks its peers about these locks.

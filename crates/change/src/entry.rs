@@ -39,8 +39,8 @@ pub struct Entry {
     /// The operators that have to approve the suggestion.
     pub needed: Needed,
     pub(crate) statements: BTreeMap<(Kind, PeerIndex), Statement>,
-    /// How many operators of the cluster may lie.
-    pub(crate) faults: usize,
+    /// How many matching reports prove that the change has made a new lock.
+    pub(crate) reports_needed: usize,
     /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
     pub(crate) has_consent: bool,
     /// Whether this node has carried out the change.
@@ -95,7 +95,7 @@ impl Entry {
         })
     }
 
-    /// Returns the last epoch of the old key shares. Returns `None` until f + 1 operators have reported the new lock with the same last
+    /// Returns the last epoch of the old key shares. Returns `None` until enough operators have reported the new lock with the same last
     /// epoch. At least one of those operators is honest.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.confirmed_change().flatten()
@@ -144,7 +144,7 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns `Some` once f + 1 operators report the new lock, and agree on the last epoch of the old key shares. The inner value is that
+    /// Returns `Some` once enough operators report the new lock, and agree on the last epoch of the old key shares. The inner value is that
     /// epoch, or `None` if the old shares stay valid.
     ///
     /// A change that the cluster has abandoned (`is_void`) is never confirmed.
@@ -158,7 +158,7 @@ impl Entry {
                 *counts.entry(*last_epoch).or_default() += 1;
             }
         }
-        counts.into_iter().find(|(_, count)| *count > self.faults).map(|(last_epoch, _)| last_epoch)
+        counts.into_iter().find(|(_, count)| *count >= self.reports_needed).map(|(last_epoch, _)| last_epoch)
     }
 
     fn of_kind(&self, kind: Kind) -> impl Iterator<Item = (PeerIndex, &Body)> {

@@ -46,6 +46,8 @@ impl Entry {
             State::Done => "carried out".to_owned(),
             State::Withdrawn => "withdrawn by its author".to_owned(),
             State::Declined => "declined".to_owned(),
+            // A ceremony that fails may leave a last epoch in the ledgers.
+            State::Failed if self.content().changes_lock() => "failed".to_owned(),
             State::Failed => "failed, and nothing has changed".to_owned(),
             State::Expired => "expired".to_owned(),
         }

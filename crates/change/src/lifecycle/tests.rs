@@ -416,7 +416,8 @@ fn a_node_offers_the_whole_proof_until_the_other_node_has_it() {
     let mut next = lock(2, 2).summary;
     next.nodes.remove(0);
     knowing.begin(next);
-    assert_eq!(knowing.removed_nodes(), [key(0).public_key()].into());
+    assert_eq!(knowing.recently_removed_nodes(Epoch(9 + 6_750)), [key(0).public_key()].into());
+    assert_eq!(knowing.recently_removed_nodes(Epoch(9 + 6_751)), [].into());
     let proof = knowing.proofs_for(&removed.unsettled()).expect("the other node lacks it");
     assert_eq!(removed.take_evidence(&proof), Ok(true));
     assert!(removed.is_removed());
@@ -448,4 +449,29 @@ fn a_node_that_has_only_the_reports_goes_on_asking_who_has_left() {
     assert_eq!((ends.unsettled(), ends.questions()), (vec![], vec![Root([1; 32])]));
     ends.take_evidence(&removal).expect("they are signed");
     assert_eq!(ends.questions(), []);
+}
+
+#[test]
+fn a_node_asks_about_a_lock_until_its_key_shares_have_ended() {
+    let mut node = Node::new(Markers::default());
+    node.learn_end(None);
+    assert_eq!(node.ends.unsettled(), [Root([1; 32])], "added validators leave the key shares valid");
+    node.ends.begin(LockSummary { shares: Root([1; 32]), ..lock(2, 3).summary });
+    assert_eq!(node.ends.questions(), [Root([2; 32]), Root([1; 32])]);
+    node.learn_end(Some(Epoch(9)));
+    assert_eq!(node.ends.unsettled(), [Root([2; 32])]);
+}
+
+#[test]
+fn a_restored_node_doubts_shares_that_peers_report_as_replaced() {
+    for confirmed_at in [None, Some(0)] {
+        let mut node = Node::new(Markers { is_restored: true, ..Markers::default() });
+        node.disk.confirmed_at = confirmed_at;
+        for peer in [1, 2] {
+            node.operator(peer).other_shares = Some([2; 8]);
+        }
+        let step = node.step(Time(0));
+        assert_eq!(step.findings.restored, Some(RestoredShares::Replaced(vec![PeerIndex(1), PeerIndex(2)])));
+        assert!(step.doubts_shares);
+    }
 }

@@ -240,3 +240,35 @@ fn a_list_of_builders_that_no_later_one_could_replace_is_refused() {
         assert!(matches!(scene.boards[0].suggest(builders(timestamp), NOW, 60), Err(Refusal::Impossible(_))));
     }
 }
+
+#[test]
+fn one_of_three_operators_cannot_make_another_one_leave() {
+    let mut scene = Scene::of(3);
+    let id = scene.suggest(0, Content::ReplaceOperator { leaving: 2, joining: newcomer() });
+    scene.approve(&[0, 1], id);
+    for (operator, state, due) in
+        [(0, State::Agreed, vec![]), (1, State::Done, vec![Action::Leave(Epoch(20))])]
+    {
+        let report = scene.signed(operator, Body::Changed { id, last_epoch: Some(Epoch(20)) });
+        scene.boards[2].take(report, NOW).expect("it is signed");
+        assert_eq!(scene.state(2, id), state);
+        assert_eq!(scene.boards[2].actions(NOW), due);
+    }
+}
+
+#[test]
+fn a_suggestion_is_repeated_only_by_its_backers_and_only_while_it_stands() {
+    let mut scene = Scene::new();
+    let id = scene.suggest(0, fees(7, &[0]));
+    scene.approve(&[0, 1], id);
+    let Content::Fees { groups, .. } = fees(7, &[0]) else { unreachable!() };
+    let later = Content::Fees { timestamp: NOW + 5, groups };
+    let repeats = |scene: &Scene, operator: usize, content: &Content| {
+        scene.boards[operator].repeated_by(content, NOW).is_some()
+    };
+    assert_eq!([0, 1, 2].map(|operator| repeats(&scene, operator, &later)), [true, true, false]);
+    assert!(!repeats(&scene, 0, &fees(8, &[0])) && !repeats(&scene, 0, &fees(7, &[0, 1])));
+    scene.boards[0].decline(id, NOW).expect("it waits");
+    scene.boards[1].finish(id);
+    assert!(!repeats(&scene, 0, &later) && !repeats(&scene, 1, &later));
+}

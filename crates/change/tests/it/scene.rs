@@ -1,4 +1,4 @@
-//! Four boards of one lock.
+//! The boards of one lock.
 
 use std::sync::Arc;
 
@@ -18,7 +18,11 @@ pub(crate) struct Scene {
 
 impl Scene {
     pub(crate) fn new() -> Scene {
-        let cluster = cluster();
+        Scene::of(4)
+    }
+
+    pub(crate) fn of(nodes: u8) -> Scene {
+        let cluster = cluster(nodes);
         let (lock, keys): (_, Vec<_>) =
             (Arc::new(cluster.lock), cluster.nodes.into_iter().map(|node| node.key).collect());
         let boards =
@@ -42,7 +46,8 @@ impl Scene {
 
     /// Every node asks every other one once.
     pub(crate) fn spread(&mut self) {
-        for (asking, asked) in (0..4).flat_map(|asking| (0..4).map(move |asked| (asking, asked))) {
+        let nodes = self.boards.len();
+        for (asking, asked) in (0..nodes).flat_map(|asking| (0..nodes).map(move |asked| (asking, asked))) {
             let question = Question::of(&self.boards[asking]);
             for statement in question.answer(&self.boards[asked]).into_iter().cloned().collect::<Vec<_>>() {
                 self.boards[asking].take(statement, NOW).expect("an honest node sends what can be taken");
@@ -83,7 +88,7 @@ pub(crate) fn newcomer() -> Newcomer {
     Newcomer { record: Enr::new(&key, None, None).to_string(), addresses: vec!["192.0.2.9:3610".to_owned()] }
 }
 
-fn cluster() -> cluster::NewCluster {
+fn cluster(nodes: u8) -> cluster::NewCluster {
     let mut counter = 0u8;
     let mut randomness = |bytes: &mut [u8]| {
         for byte in bytes {
@@ -92,7 +97,7 @@ fn cluster() -> cluster::NewCluster {
         }
     };
     let network = Network::from_name("hoodi").expect("it is known");
-    let options = cluster::Options::new(network, 4, Address([1; 20]), Address([2; 20]));
+    let options = cluster::Options::new(network, nodes, Address([1; 20]), Address([2; 20]));
     let keys = (1..=3).map(|number| bls::SecretKey::from_wide_be(&[number]).expect("not zero")).collect();
     cluster::create(&options, Secrets::Existing(keys), &mut randomness).expect("a cluster")
 }

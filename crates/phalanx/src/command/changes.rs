@@ -17,6 +17,7 @@ pub(super) mod nicknames;
 mod pending_changes;
 mod screen;
 mod suggest;
+mod suggested_exits;
 
 pub(super) use answer::waiting;
 pub(crate) use answer::{approve, decline, retract};
@@ -26,10 +27,12 @@ pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::draft;
+pub(super) use suggest::{Draft, draft};
+pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::FlagAnswers;
 use crate::arguments::Suggest;
+use crate::terminal;
 
 /// Suggests a change and approves it.
 pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitCode> {
@@ -42,14 +45,20 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
         | Suggest::Exit { common, .. }
         | Suggest::Validators { common, .. }
         | Suggest::NewShares(common)
-        | Suggest::RemoveOperator { common, .. } => {
-            let CheckedSuggestion { mut pending_changes, entry, new, checked } = draft(arguments)?;
-            checked.approve(
-                &mut pending_changes,
-                (&entry, new),
-                FlagAnswers { yes: common.yes, number: None },
-            )
-        }
+        | Suggest::RemoveOperator { common, .. } => match draft(arguments)? {
+            Draft::Approve(suggestion) => {
+                let CheckedSuggestion { mut pending_changes, entry, new, checked } = *suggestion;
+                checked.approve(
+                    &mut pending_changes,
+                    (&entry, new),
+                    FlagAnswers { yes: common.yes, number: None },
+                )
+            }
+            Draft::Wait { id, text } => terminal::say(&format!(
+                "Suggestion {id} asks for this already, so no second one is made. {text}"
+            )),
+            Draft::Needless(why) => Err(why),
+        },
     }?;
     Ok(std::process::ExitCode::SUCCESS)
 }

@@ -4,6 +4,7 @@ mod approvals;
 mod builders;
 mod consequences;
 mod newcomers;
+mod repetitions;
 
 use std::fs;
 use std::path::PathBuf;
@@ -109,7 +110,8 @@ fn assert_has(text: &str, parts: &[&str]) {
 fn an_approver_sees_old_and_new_and_who_has_answered_and_its_shares_sign_just_that() {
     let scene = Scene::new();
     let (id, _) = scene.suggest(0, &format!("fee-recipient {}", NEW.to_lowercase()));
-    scene.at(3, &format!("decline {id} --yes")).well();
+    let declined = scene.at(3, &format!("decline {id} --yes")).well();
+    assert_has(&declined.stdout, &[&format!("2 validators: fee recipient {NEW}, gas limit 60000000")]);
     scene.exchange();
     let said = scene.at(1, &format!("approve {id} --yes")).well();
     let entry = &scene.listed(1)[0];

@@ -35,8 +35,10 @@ impl World {
             return true;
         }
         let is_peer = self.locks[own.disk.lock].operators.contains(&other.disk.operator);
-        let is_removed =
-            || !only_fetches && own_process.ends.removed_nodes().contains(&KEYS[other.disk.operator].1);
+        let is_removed = || {
+            !only_fetches
+                && own_process.ends.recently_removed_nodes(self.epoch).contains(&KEYS[other.disk.operator].1)
+        };
         self.can_dial(own, other)
             && (is_peer || is_removed())
             && other_process.ends.nodes().contains(&KEYS[own.disk.operator].1)

@@ -64,14 +64,15 @@ impl RecoveryProtocol {
     }
 
     /// Tells each removed node that its key shares were replaced. A removed node might be unable to dial us, or be offline for a long time.
-    /// So we keep dialling until it has received the proof. Never returns.
+    /// So we keep dialling until it has received the proof, or its removal is a month old. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut pause = FIRST_PAUSE;
         loop {
             sleep(pause).await;
             pause = LONGEST_VISIT_PAUSE.min(2 * pause);
-            let uninformed = &self.context.ends.watch().borrow().removed_nodes() - &informed;
+            let removed = self.context.ends.watch().borrow().recently_removed_nodes(self.context.epoch());
+            let uninformed = &removed - &informed;
             if !uninformed.is_empty() {
                 informed.extend(self.visit_removed(uninformed).await);
             }

@@ -142,7 +142,11 @@ fn say_no(
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
-    let head = screen::head(pending_changes.board(), entry, &pending_changes.operators(&arguments.running));
+    let mut head =
+        screen::head(pending_changes.board(), entry, &pending_changes.operators(&arguments.running));
+    for line in screen::named_values(entry.content()) {
+        head.push_str(&format!("\n{line}"));
+    }
     consent::print_for_decision(&pending_changes.with_nicknames(&head), !yes)?;
     if !yes {
         terminal::confirm(question, "yes")?;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use change::{Board, Content, Entry, Kind, State};
+use change::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
 use cluster::words::count;
-use cluster::{Definition, GroupKey, Lock, OperatorName, utc_time};
+use cluster::{Definition, GroupKey, Lock, OperatorName, shown_address, utc_time};
 use eth::SignedVoluntaryExit;
 use qbft::PeerIndex;
 use setup::joining::{fingerprint, listed};
@@ -44,6 +44,40 @@ pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String
     rows.push(("you are", name(board.me())));
     let rows = rows.into_iter().map(|(what, value)| format!("\n  {what:<12}{value}"));
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
+}
+
+/// The addresses and builders that a change names. Its title leaves them out.
+pub(super) fn named_values(content: &Content) -> Vec<String> {
+    match content {
+        Content::Fees { groups, .. } => {
+            let line = |group: &FeeGroup| {
+                let validators = count(group.validators.len(), "validator");
+                format!(
+                    "{validators}: fee recipient {}, gas limit {}",
+                    shown_address(group.fee_recipient),
+                    group.gas_limit
+                )
+            };
+            groups.iter().map(line).collect()
+        }
+        Content::Validators(groups) => {
+            let line = |group: &NewValidators| {
+                let validators = count(u64::from(group.count), "validator");
+                let withdrawal = shown_address(group.withdrawal);
+                format!(
+                    "{validators}: withdrawal address {withdrawal}, fee recipient {}",
+                    shown_address(group.fee_recipient)
+                )
+            };
+            groups.iter().map(line).collect()
+        }
+        Content::Builders(list) => list
+            .builders
+            .iter()
+            .map(|builder| format!("builder {}", terminal::one_line(&builder.name())))
+            .collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// A warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
@@ -94,6 +128,11 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         }
         if entry.state(now) == State::Done && entry.content().changes_lock() {
             state.push_str("; `phalanx status` says when this node goes over to the new lock");
+        }
+        if board.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
+            state.push_str(
+                "; but this node has not ended its ceremony, so its key shares may still expire. `phalanx status` says what to do",
+            );
         }
         if board.waits_for_me(entry, now) {
             state.push_str(&format!("\n  it waits for you: phalanx approve {id}"));

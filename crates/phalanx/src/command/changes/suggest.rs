@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
-use change::{Content, Exiting, FeeGroup, NewValidators};
+use change::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use cluster::{GroupKey, shown_address};
 use eth::Address;
 use staking::chain_view::ChainView;
@@ -17,8 +17,18 @@ use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
+/// What is left to do for a change that the operator asks for.
+pub(in crate::command) enum Draft<'a> {
+    /// The operator has to approve this suggestion.
+    Approve(Box<CheckedSuggestion<'a>>),
+    /// The operator has done its part for the same change before. The text says what that suggestion waits for.
+    Wait { id: Id, text: String },
+    /// The cluster has made this change already, as the error says. Only for a fleet is that no failure.
+    Needless(anyhow::Error),
+}
+
 /// Checks a change without a newcomer, and stores nothing.
-pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<CheckedSuggestion<'_>> {
+pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>> {
     match arguments {
         Suggest::FeeRecipient { address, gas_limit, validators, common } => {
             fee_recipient(common, validators, *address, gas_limit.map(|gas| gas.0))
@@ -50,6 +60,44 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<CheckedSu
     }
 }
 
+/// Drafts a new suggestion, unless the operator has asked for the same change before.
+fn submit_unless_repeated<'a>(
+    pending_changes: PendingChanges<'a>,
+    flags: &SuggestFlags,
+    content: Content,
+    check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<CheckedChange>,
+) -> anyhow::Result<Draft<'a>> {
+    if let Some(earlier) = pending_changes.board().repeated_by(&content, unix_now()).cloned() {
+        return go_on_with(pending_changes, flags, earlier);
+    }
+    Ok(Draft::Approve(Box::new(submit(pending_changes, flags, content, check)?)))
+}
+
+fn go_on_with<'a>(
+    pending_changes: PendingChanges<'a>,
+    flags: &SuggestFlags,
+    entry: Entry,
+) -> anyhow::Result<Draft<'a>> {
+    let now = unix_now();
+    if let Err(has_new_lock) = pending_changes.require_current_lock_for(entry.content()) {
+        if entry.state(now) == State::Done {
+            return Ok(Draft::Needless(has_new_lock));
+        }
+        return Err(has_new_lock);
+    }
+    if !pending_changes.board().waits_for_me(&entry, now) {
+        pending_changes.warn_unless_running();
+        return Ok(Draft::Wait {
+            id: entry.id,
+            text: consent::describe_next_steps(&pending_changes, &entry),
+        });
+    }
+    // The earlier command was interrupted before it had stored the approval, or the node has been restored since.
+    pending_changes.board().check_approval(entry.id, now).context("cannot suggest this")?;
+    let checked = CheckedChange::of(&pending_changes, &flags.approver, entry.content())?;
+    Ok(Draft::Approve(Box::new(CheckedSuggestion { pending_changes, entry, new: None, checked })))
+}
+
 /// Nothing is stored before the operator has confirmed. The board's rules come first, since the other checks may take minutes.
 pub(super) fn submit<'a>(
     pending_changes: PendingChanges<'a>,
@@ -71,10 +119,10 @@ pub(super) fn submit<'a>(
 fn checked(
     flags: &SuggestFlags,
     content: impl FnOnce(&PendingChanges<'_>) -> anyhow::Result<Content>,
-) -> anyhow::Result<CheckedSuggestion<'_>> {
+) -> anyhow::Result<Draft<'_>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let content = content(&pending_changes)?;
-    submit(pending_changes, flags, content, |pending_changes, content| {
+    submit_unless_repeated(pending_changes, flags, content, |pending_changes, content| {
         CheckedChange::of(pending_changes, &flags.approver, content)
     })
 }
@@ -84,7 +132,7 @@ fn fee_recipient<'a>(
     named: &[Named],
     address: Option<Address>,
     gas_limit: Option<u64>,
-) -> anyhow::Result<CheckedSuggestion<'a>> {
+) -> anyhow::Result<Draft<'a>> {
     ensure!(
         address.is_some() || gas_limit.is_some(),
         "there is nothing to change: add an address, --gas-limit or both"
@@ -97,7 +145,9 @@ fn fee_recipient<'a>(
     let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
     let change = fees.change(&keys, address, gas_limit)?;
     let review = fees.review(&change, address.is_some())?;
-    fees.require_difference(&change)?;
+    if let Err(has_these_values) = fees.require_difference(&change) {
+        return Ok(Draft::Needless(has_these_values));
+    }
     let positions = positions(&pending_changes);
     let mut groups = BTreeMap::<_, BTreeSet<u32>>::new();
     for message in &change.messages {
@@ -111,13 +161,13 @@ fn fee_recipient<'a>(
     };
     let timestamp = change.messages.iter().map(|message| message.timestamp).max().unwrap_or_default();
     let content = Content::Fees { timestamp, groups: groups.into_iter().map(group).collect() };
-    submit(pending_changes, flags, content, |pending_changes, content| {
+    submit_unless_repeated(pending_changes, flags, content, |pending_changes, content| {
         CheckedChange::of_fees(pending_changes, &flags.approver, content, review)
     })
 }
 
 /// Without names, all validators that can exit.
-fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<CheckedSuggestion<'a>> {
+fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Draft<'a>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
     let keys = keys(&pending_changes, named, Some(&chain))?;
@@ -127,7 +177,7 @@ fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Checked
     let validators =
         able.iter().map(|(key, index)| Exiting { position: positions[key], index: *index }).collect();
     let content = Content::Exit { epoch: chain.epoch(), validators };
-    submit(pending_changes, flags, content, |pending_changes, content| {
+    submit_unless_repeated(pending_changes, flags, content, |pending_changes, content| {
         CheckedChange::of_exits(pending_changes, &flags.approver, content, chain)
     })
 }

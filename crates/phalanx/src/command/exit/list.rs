@@ -15,6 +15,7 @@ use staking::validator_status::summaries;
 
 use super::file;
 use crate::arguments::ExitList;
+use crate::command::changes::{self, SuggestedExit};
 use crate::environment::runtime;
 use crate::terminal;
 
@@ -34,12 +35,17 @@ struct Row {
     holders: Vec<String>,
     #[serde(skip)]
     exit: OpenExit,
+    #[serde(skip)]
+    suggested: Option<SuggestedExit>,
 }
 
 #[derive(Serialize)]
 struct Signer {
     share_index: u8,
     epoch: Epoch,
+    /// The suggestion that the operator has signed. Its signatures add up only with each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suggestion: Option<String>,
 }
 
 /// Lists the cluster's validators, and who has signed their exits.
@@ -73,20 +79,24 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     } else {
         ExitRecord::default()
     };
+    let mut suggested_exits = BTreeMap::new();
+    if arguments.from_dir.is_none() {
+        // A directory with only a cluster lock has no suggestions.
+        suggested_exits = changes::suggested_exits(&arguments.node).unwrap_or_default();
+    }
     let row = |summary: diagnosis::validator_status::ValidatorSummary| {
         let exit = exits.remove(&summary.key).unwrap_or_default();
-        let signers = exit.signers.iter().flat_map(|(epoch, shares)| {
-            shares.iter().map(|share_index| Signer { share_index: *share_index, epoch: *epoch })
-        });
+        let suggested = suggested_exits.remove(&summary.key);
         Row {
             public_key: summary.key,
             index: summary.index,
             status: facts.validators.get(&summary.key).map(|known| known.status),
             stage: summary.stage,
-            partial_exits: signers.collect(),
+            partial_exits: signers(&exit, suggested.as_ref()),
             outcome: exit.outcome,
             holders: record.holders_of(&summary.key).iter().map(|holder| holder.name(&lock)).collect(),
             exit,
+            suggested,
         }
     };
     let rows: Vec<Row> = summaries(&lock, &facts, |_| Address::default()).into_iter().map(row).collect();
@@ -110,14 +120,35 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn signers(exit: &OpenExit, suggested: Option<&SuggestedExit>) -> Vec<Signer> {
+    let mut signers = Vec::new();
+    for (&epoch, shares) in &exit.signers {
+        signers.extend(shares.iter().map(|&share_index| Signer { share_index, epoch, suggestion: None }));
+    }
+    if let Some(SuggestedExit { id, epoch, shares }) = suggested {
+        for &share_index in shares {
+            signers.push(Signer { share_index, epoch: *epoch, suggestion: Some(id.hex()) });
+        }
+    }
+    signers
+}
+
 fn table(rows: &[Row], threshold: u64) -> String {
     let mut lines =
         vec![format!("{:>10}  {:<10}  {:<18}  validator", "index", "stage", "signed by operator")];
     let mut remarks = Vec::new();
+    let mut waiting = BTreeSet::new();
     for row in rows {
         let index = row.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
-        // Only signatures for one epoch count together.
-        let most = row.exit.signers.values().max_by_key(|shares| shares.len());
+        // Only the signatures for one epoch, or those of one suggestion, count together.
+        let approving = row.suggested.as_ref().map(|suggested| &suggested.shares);
+        if let Some(suggested) = &row.suggested
+            && (suggested.shares.len() as u64) < threshold
+            && row.stage <= Stage::Active
+        {
+            waiting.insert(suggested.id);
+        }
+        let most = row.exit.signers.values().chain(approving).max_by_key(|shares| shares.len());
         let signed = most.map_or_else(
             || "-".to_owned(),
             |shares| {
@@ -139,6 +170,11 @@ fn table(rows: &[Row], threshold: u64) -> String {
             )),
             None => None,
         });
+    }
+    for id in waiting {
+        remarks.push(format!(
+            "Suggestion {id} waits for more operators. They sign it with `phalanx approve {id}`"
+        ));
     }
     [lines, remarks].concat().join("\n")
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
-use change::Content;
+use change::{Content, Id};
 use cluster::words::count;
 
 use super::{newcomers, rows, screen, status};
@@ -14,7 +14,7 @@ use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::nicknames::Nicknames;
-use crate::command::changes::{self, CheckedSuggestion, Invited, Summary};
+use crate::command::changes::{self, CheckedSuggestion, Draft, Invited, Summary};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -62,41 +62,61 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     if answer.yes {
         words.push("--yes".to_owned());
     }
-    let mut files = ExitFilesFound::default();
+    let mut earlier = EarlierWork::default();
     let clusters = resolve(&answer.choice, &words)?;
-    let (drafts, outcome) = examine(&clusters, |name, command| {
+    let (drafts, mut outcome) = examine(&clusters, |name, command| {
         let Command::Suggest(suggest) = command else { bail!("this is no suggestion") };
         match &**suggest {
-            Suggest::ExitFiles(arguments) => Ok(files.note(name, exit_files::collect_or_draft(arguments)?)),
-            suggest => Ok(vec![changes::draft(suggest)?]),
+            Suggest::ExitFiles(arguments) => {
+                Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
+            }
+            suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
         }
     });
-    let has_told = files.tell()?;
-    if has_told && drafts.is_empty() {
-        return Ok(outcome.code());
+    let has_told = earlier.tell()?;
+    if !has_told || !drafts.is_empty() {
+        outcome = decide(drafts, outcome, (answer.yes, None))?;
     }
-    let ids = decide(drafts, outcome, (answer.yes, None))?;
-    if !ids.done.is_empty() {
+    let ids = earlier.waiting_ids.iter().chain(&outcome.done);
+    let digits: Vec<String> = ids.map(|id| id.hex()[..changes::SAFE_DIGITS].to_owned()).collect();
+    if !digits.is_empty() {
         terminal::say(&format!(
             "Ask the other operators to type this in their fleets:\n  phalanx fleet approve {}",
-            ids.done.join(" ")
+            digits.join(" ")
         ))?;
     }
-    Ok(ids.code())
+    Ok(outcome.code())
 }
 
-/// The clusters by where their exit files stand.
+/// The clusters in which an earlier run of the command has done some of the work.
 #[derive(Default)]
-struct ExitFilesFound<'a> {
+struct EarlierWork<'a> {
     new_files: usize,
     with_new_files: Vec<&'a str>,
-    complete: Vec<&'a str>,
-    waiting: Vec<&'a str>,
+    with_all_files: Vec<&'a str>,
+    waiting_for_files: Vec<&'a str>,
+    changed: Vec<&'a str>,
+    suggested: Vec<&'a str>,
+    /// The earlier suggestions that the other operators may still have to approve.
+    waiting_ids: Vec<Id>,
 }
 
-impl<'a> ExitFilesFound<'a> {
+impl<'a> EarlierWork<'a> {
     /// Returns what the operator has to approve in this cluster.
-    fn note(
+    fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
+        match draft {
+            Draft::Approve(suggestion) => return vec![*suggestion],
+            Draft::Wait { id, .. } => {
+                self.suggested.push(name);
+                self.waiting_ids.push(id);
+            }
+            Draft::Needless(_) => self.changed.push(name),
+        }
+        Vec::new()
+    }
+
+    /// Returns what the operator has to approve in this cluster.
+    fn note_exit_files(
         &mut self,
         name: &'a str,
         Progress { written, next }: Progress<'a>,
@@ -107,8 +127,11 @@ impl<'a> ExitFilesFound<'a> {
         }
         match next {
             Next::Approve(proposal) => return vec![*proposal],
-            Next::Wait { .. } => self.waiting.push(name),
-            Next::Nothing { .. } if written == 0 => self.complete.push(name),
+            Next::Wait { id, .. } => {
+                self.waiting_for_files.push(name);
+                self.waiting_ids.push(id);
+            }
+            Next::Nothing { .. } if written == 0 => self.with_all_files.push(name),
             Next::Nothing { .. } => {}
         }
         Vec::new()
@@ -121,9 +144,14 @@ impl<'a> ExitFilesFound<'a> {
                 &self.with_new_files,
                 format!("{}. {}", count(self.new_files, "new exit file"), exit_files::KEEP_SAFE),
             ),
-            (&self.complete, "no further validator can get an exit file now.".to_owned()),
+            (&self.changed, "this change is made already.".to_owned()),
             (
-                &self.waiting,
+                &self.suggested,
+                "this is suggested already, and `phalanx fleet status` says what it waits for.".to_owned(),
+            ),
+            (&self.with_all_files, "no further validator can get an exit file now.".to_owned()),
+            (
+                &self.waiting_for_files,
                 "your suggestion waits, and `phalanx fleet status` says for whom. Repeat this command later."
                     .to_owned(),
             ),
@@ -281,7 +309,7 @@ fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolve
 #[derive(Default)]
 struct Outcome {
     /// The approved suggestions.
-    done: Vec<String>,
+    done: Vec<Id>,
     has_failed: bool,
 }
 
@@ -377,7 +405,7 @@ fn decide(
     }
     for (name, proposal) in proposals {
         match proposal.commit() {
-            Ok(id) => outcome.done.push(id.hex()[..changes::SAFE_DIGITS].to_owned()),
+            Ok(id) => outcome.done.push(id),
             Err(error) => outcome.fail(name, &error),
         }
     }

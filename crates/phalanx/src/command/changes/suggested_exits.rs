@@ -1,0 +1,38 @@
+//! Who has signed an exit by approving its suggestion. The engine never sees these signatures, so `phalanx exit list` reads them here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use change::{Id, State};
+use cluster::GroupKey;
+use eth::Epoch;
+use store::clock::unix_now;
+
+use super::pending_changes::PendingChanges;
+use crate::arguments::NodeFiles;
+
+/// The suggestion to exit one validator.
+pub(in crate::command) struct SuggestedExit {
+    pub(in crate::command) id: Id,
+    pub(in crate::command) epoch: Epoch,
+    /// The share numbers of the operators that have approved.
+    pub(in crate::command) shares: BTreeSet<u8>,
+}
+
+/// Returns each validator's suggested exit. Of several, it is the one with the most approvals.
+pub(in crate::command) fn suggested_exits(
+    node: &NodeFiles,
+) -> anyhow::Result<BTreeMap<GroupKey, SuggestedExit>> {
+    let pending_changes = PendingChanges::open(node)?;
+    let mut entries = pending_changes.board().entries();
+    entries.retain(|entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done));
+    entries.retain(|entry| !entry.approved().is_empty());
+    entries.sort_by_key(|entry| entry.approved().len());
+    let mut exits = BTreeMap::new();
+    for entry in entries {
+        let shares: BTreeSet<u8> = entry.approved().iter().map(|operator| operator.0 + 1).collect();
+        for (key, exit) in entry.content().exits(&pending_changes.lock) {
+            exits.insert(key, SuggestedExit { id: entry.id, epoch: exit.epoch, shares: shares.clone() });
+        }
+    }
+    Ok(exits)
+}

@@ -1,0 +1,106 @@
+//! Commands that are repeated after an interruption, and what the lists say of a change that has stopped halfway.
+
+use std::fs;
+
+use serde_json::Value;
+use store::clock::unix_now;
+use store::lock_rotation::LockRotation;
+
+use super::{NEW, OLD, Scene, assert_has};
+use crate::program::{finish, phalanx};
+
+#[test]
+fn every_kind_of_suggestion_can_be_repeated_without_making_a_second_one() {
+    let scene = Scene::new();
+    let fees = format!("fee-recipient {NEW}");
+    let exit = format!("exit --all {}", scene.beacon());
+    let kinds = [
+        &fees,
+        &exit,
+        "builders --none",
+        "validators 1",
+        "new-shares",
+        "remove-operator 3",
+        "remove-operator 0",
+    ];
+    for (earlier, words) in kinds.into_iter().enumerate() {
+        let (id, _) = scene.suggest(0, words);
+        let (_, screen) = scene.suggest(0, words);
+        assert_has(
+            &screen,
+            &[&format!("Suggestion {id} asks for this already"), &format!("phalanx approve {id}")],
+        );
+        assert_eq!(scene.listed(0).len(), earlier + 1);
+        scene.at(0, &format!("retract {id} --yes")).well();
+    }
+}
+
+#[test]
+fn a_repeated_command_approves_again_what_a_restored_node_has_got_back_from_its_peers() {
+    let scene = Scene::new();
+    let words = format!("fee-recipient {NEW}");
+    let (id, _) = scene.suggest(0, &words);
+    fs::remove_dir_all(scene.node(0).join(store::names::CHANGES)).expect("removed");
+    scene.exchange();
+    assert_eq!(scene.listed(0)[0]["waits_for_me"], true);
+    assert_eq!(scene.suggest(0, &words).0, id);
+    assert_eq!(scene.listed(0)[0]["waits_for_me"], false);
+}
+
+#[test]
+fn a_fleet_names_the_earlier_suggestion_again_and_skips_a_change_that_is_made() {
+    let scene = Scene::new();
+    fs::write(scene.cluster.join("fleet.toml"), "").expect("written");
+    let suggest = |clusters: &str, address: &str| {
+        let words = ["fleet", "suggest", "fee-recipient", address, "--yes", "--clusters", clusters];
+        finish(phalanx().current_dir(&scene.cluster).args(words)).well().stdout
+    };
+    assert_has(&suggest("node0", OLD), &["In 1 cluster: this change is made already."]);
+    suggest("node0", NEW);
+    let screen = suggest("node0,node1", NEW);
+    let [first, second] =
+        [0, 1].map(|node| scene.listed(node)[0]["id"].as_str().expect("a hash")[..32].to_owned());
+    assert_has(
+        &screen,
+        &["In 1 cluster: this is suggested already", &format!("phalanx fleet approve {first} {second}")],
+    );
+}
+
+#[test]
+fn the_list_of_exits_names_who_has_approved_a_suggested_one() {
+    let scene = Scene::new();
+    let beacon = scene.beacon();
+    let list = format!("exit list {beacon} --monitoring-address=127.0.0.1:1");
+    let (id, _) = scene.suggest(0, &format!("exit --all {beacon}"));
+    scene.at(2, &format!("approve {id} --yes {beacon}")).well();
+    assert_has(&scene.at(2, &list).well().stdout, &["0,2 (2 of 3)", &format!("`phalanx approve {id}`")]);
+    let rows: Value =
+        serde_json::from_str(&scene.at(2, &format!("{list} --json")).well().stdout).expect("JSON");
+    assert_eq!(rows[0]["partial_exits"][1]["share_index"], 3);
+    assert_eq!(rows[0]["partial_exits"][1]["suggestion"], scene.listed(2)[0]["id"]);
+    scene.at(0, &format!("retract {id} --yes")).well();
+    assert!(!scene.at(0, &list).well().stdout.contains("of 3)"));
+}
+
+#[test]
+fn a_node_that_is_still_in_a_failed_ceremony_does_not_say_that_nothing_has_changed() {
+    let scene = Scene::new();
+    let (short, _) = scene.suggest(0, "new-shares");
+    for node in 1..4 {
+        scene.at(node, &format!("approve {short} --yes")).well();
+    }
+    scene.exchange();
+    let mut stored = scene.board(1);
+    let id = stored.board.entries()[0].id;
+    let failure = stored.board.fail(id, unix_now()).expect("it is agreed");
+    stored.store(&failure).expect("it is stored");
+    scene.exchange();
+    LockRotation::of(&store::DataDirectory::at(&scene.node(0)))
+        .begin(id, stored.board.lock())
+        .expect("written");
+    assert_has(
+        &scene.at(0, "changes").well().stdout,
+        &["  failed; but this node has not ended its ceremony"],
+    );
+    assert_has(&scene.at(1, "changes").well().stdout, &["  failed\n"]);
+}
