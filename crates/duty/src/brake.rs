@@ -171,6 +171,14 @@ mod tests {
     }
 
     #[test]
+    fn acknowledged_slashings_take_no_room_in_a_report() {
+        let mut brake = Brake::new(4);
+        brake.see(set(0..200), Time(0));
+        acknowledge(&mut brake, set(0..100));
+        assert_eq!(brake.report(), set(100..164));
+    }
+
+    #[test]
     fn the_brake_outlasts_its_reports_and_ends_with_the_last_acknowledgement() {
         let mut brake = Brake::new(4);
         brake.see(set([5, 6]), Time(0));

@@ -292,6 +292,33 @@ fn a_wrong_share_is_named_and_the_others_are_combined_without_it() {
 }
 
 #[test]
+fn what_a_job_has_left_incomplete_is_combined_again_with_a_share_that_came_meanwhile() {
+    let mut node = Node::before(10);
+    node.at(10, 4_500);
+    let value = node.vote(10, 0);
+    let voted = data(&value);
+    let decided = node.decided(DUTY, &value);
+    node.carry_out(&decided);
+    let own = node.submit(node.attestations(voted));
+    node.carry_out(&own);
+    let set_of = |node: &Node, peer| {
+        let signed = |duty: &eth::AttesterDuty| {
+            let key = GroupKey(duty.pubkey);
+            (key, node.partial(peer, &key, vote_of(voted, duty)))
+        };
+        PartialSet { duty: DUTY, partials: node.chain.attesters(Slot(10)).iter().map(signed).collect() }
+    };
+    let mut half_wrong = set_of(&node, 1);
+    half_wrong.partials.values_mut().next().expect("two validators attest").signature.0[0] ^= 1;
+    node.step(Input::Partials { from: PeerIndex(1), set: half_wrong });
+    let ready = node.step(Input::Partials { from: PeerIndex(2), set: set_of(&node, 2) });
+    assert_eq!(ready.combined(), [[[1, 2, 3], [1, 2, 3]]]);
+    let meanwhile = node.step(Input::Partials { from: PeerIndex(3), set: set_of(&node, 3) });
+    assert!(meanwhile.combined().is_empty());
+    assert_eq!(node.carry_out(&ready).combined(), [[[1, 3, 4]]]);
+}
+
+#[test]
 fn votes_of_a_slot_whose_duties_are_not_known_are_refused_with_that_reason() {
     let mut node = Node::started(&crate::node::settings(), (9, 6_000), |_| {});
     node.at(10, 5_000);

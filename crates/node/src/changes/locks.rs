@@ -106,3 +106,22 @@ fn read_stamp(lock_rotation: &LockRotation) -> Option<Stamp> {
     let file = lock_rotation.output().join(store::names::LOCK).metadata().ok()?;
     Some((file.modified().ok()?, file.len()))
 }
+
+#[cfg(test)]
+mod tests {
+    use eth::Epoch;
+
+    use super::*;
+
+    #[test]
+    fn a_lock_that_adds_validators_keeps_the_epoch_in_which_its_shares_began() {
+        let lock = fixtures::cluster().lock;
+        let present = own_lock(&lock, Generation::of(&lock, Some(Epoch(9))));
+        let locks = Locks { present, next: Mutex::default() };
+        for (last_epoch, began_after) in [(None, Epoch(9)), (Some(Epoch(20)), Epoch(20))] {
+            locks.set_next(NextLock { lock: lock.clone(), last_epoch }, None);
+            let (_, next) = locks.next().expect("it is set");
+            assert_eq!(next.lock.generation.last_old_epoch, Some(began_after));
+        }
+    }
+}
