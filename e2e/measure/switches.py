@@ -28,7 +28,7 @@ from typing import Any
 NODES = 4
 SLOTS_PER_EPOCH = 4
 # With this distance, no cluster has its ceremony while another one switches.
-EPOCHS_BETWEEN_CLUSTERS = 3
+EPOCHS_BETWEEN_CLUSTERS = 4
 # How long the rehearsal's chain takes to activate a validator whose deposit comes in the first slot of an epoch.
 ACTIVATION_EPOCHS = 7
 # These validators are deposited at once, so that they are in the sync committee that begins with epoch 16.

@@ -12,6 +12,7 @@
 //! ```
 
 mod former;
+mod keystore_index;
 mod switch;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 
 pub use self::former::FormerShares;
+use self::keystore_index::KeystoreIndex;
 use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
@@ -350,7 +352,12 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     let archive_directory = archive(&paths.data, lock)?;
     // Pass no last epoch, so that the archive is never deleted automatically.
     let last_epoch = None;
-    former::archive_keystores(&paths.keystores, &shares, &archive_directory, last_epoch)
+    former::archive_keystores(
+        &KeystoreIndex::read(&paths.keystores)?,
+        &shares,
+        &archive_directory,
+        last_epoch,
+    )
 }
 
 /// If this node has left a cluster, returns the hash of that cluster's lock.
@@ -442,15 +449,6 @@ pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes>
     let Ok(share) = lock.share_index(node) else { return BTreeSet::new() };
     let position = usize::from(share.number()) - 1;
     lock.validators.iter().filter_map(|validator| Some(validator.shares.get(position)?.0)).collect()
-}
-
-/// Returns the paths of the keystores that hold these shares. Other keystores in the directory are ignored.
-fn keystores_of(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<Vec<PathBuf>, Error> {
-    let (keystores, _errors) = KeystoreDirectory::read(directory, None)?;
-    // Match on the plain-text `pubkey` field. Keystores without that field are skipped.
-    let paths_and_keys = keystores.declared();
-    let wanted = paths_and_keys.filter(|(_, stated_key)| stated_key.is_some_and(|key| shares.contains(&key)));
-    Ok(wanted.map(|(path, _)| path.to_owned()).collect())
 }
 
 /// Moves a file if it exists. If the target is on another file system, the file is copied, and the original stays.

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use eth::{Epoch, PublicKeyBytes, Root};
 
 use super::{
-    former_directory, keystores_of, left_lock, make_directory, move_or_copy, remove_directory, remove_file,
+    KeystoreIndex, former_directory, left_lock, make_directory, move_or_copy, remove_directory, remove_file,
     sync_parent,
 };
 use crate::directory::{replace_file, sync_directory};
@@ -89,12 +89,13 @@ pub(super) fn discard_key_cache(data: &DataDirectory) {
 /// Moves the keystores of the given key shares into the former cluster lock's archive. It is safe to repeat the call after a crash at any
 /// point.
 pub(super) fn archive_keystores(
-    from: &Path,
+    index: &KeystoreIndex,
     shares: &BTreeSet<PublicKeyBytes>,
     archive: &Path,
     last_epoch: Option<Epoch>,
 ) -> Result<(), Error> {
-    let mut keystores = keystores_of(from, shares)?;
+    let from = index.directory.as_path();
+    let mut keystores = index.paths_of(shares);
     // Leave keystores in subdirectories alone, because they follow a validator client's layout. In that layout, file names are not unique,
     // and a password file is not beside its keystore.
     keystores.retain(|keystore| keystore.parent() == Some(from));

@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 use change::switch::{Operation, Plan, carries_exits};
 use change::{End, Ends, Id};
 use cluster::{Lock, NodeKey};
-use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes};
 
 use super::{
-    FORMER_LOCK, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker, archive,
-    failed, former, former_directory, keystores_of, make_directory, move_or_copy, own_shares,
-    remove_directory, rename_if_there, sync_parent,
+    FORMER_LOCK, KeystoreIndex, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker,
+    archive, failed, former, former_directory, make_directory, move_or_copy, own_shares, remove_directory,
+    rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
 use crate::exits::ExitStore;
@@ -36,6 +35,8 @@ struct Switching<'a> {
     /// The directory that keeps the former lock.
     archive: PathBuf,
     replacement_proofs: Ends,
+    /// The node's keystores, once the new ones have been moved beside the old ones.
+    keystores: Option<KeystoreIndex>,
 }
 
 impl LockRotation {
@@ -70,6 +71,7 @@ impl LockRotation {
             next,
             last_epoch,
             replacement_proofs,
+            keystores: None,
         };
         for operation in plan.operations() {
             switching.carry_out(operation)?;
@@ -100,7 +102,7 @@ impl Switching<'_> {
             Operation::BringKeystores => {
                 let waiting = self.lock_rotation.output().join(names::KEYSTORES);
                 let added_shares = &self.new_shares - &self.old_shares;
-                move_keystores(&waiting, &self.paths.keystores, &added_shares)?;
+                self.keystores = Some(move_keystores(&waiting, &self.paths.keystores, &added_shares)?);
                 archive_passwords_without_keystore(&waiting, &self.archive)
             }
             Operation::ArchiveKeystores => {
@@ -108,7 +110,11 @@ impl Switching<'_> {
                 if !ended.is_empty() {
                     former::discard_key_cache(data);
                 }
-                former::archive_keystores(&self.paths.keystores, &ended, &self.archive, self.last_epoch)
+                let index = match self.keystores.take() {
+                    Some(index) => index,
+                    None => KeystoreIndex::read(&self.paths.keystores)?,
+                };
+                former::archive_keystores(&index, &ended, &self.archive, self.last_epoch)
             }
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
@@ -219,16 +225,11 @@ impl Switching<'_> {
 }
 
 /// Moves the keystores of these shares from the directory `from` into `to`. Each is renamed to `keystore-N.json`, with the lowest free N.
-/// Keystores that are already in `to` are skipped. Fails if a keystore is missing afterwards.
-fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<(), Error> {
-    let missing_shares = || -> Result<BTreeSet<PublicKeyBytes>, Error> {
-        let (keystores, _) = KeystoreDirectory::read(to, None)?;
-        let arrived = keystores.declared().filter_map(|(_, key)| key).collect();
-        Ok(shares - &arrived)
-    };
-    let not_yet_moved = missing_shares()?;
+/// Keystores that are already in `to` are skipped. Fails if a keystore is missing afterwards. Returns the new index of `to`.
+fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<KeystoreIndex, Error> {
+    let not_yet_moved = KeystoreIndex::read(to)?.missing(shares);
     let has_work = !not_yet_moved.is_empty() && from.exists();
-    let to_move = if has_work { keystores_of(from, &not_yet_moved)? } else { Vec::new() };
+    let to_move = if has_work { KeystoreIndex::read(from)?.paths_of(&not_yet_moved) } else { Vec::new() };
     let mut free =
         (0_u32..).map(|number| to.join(format!("keystore-{number}.json"))).filter(|path| !path.exists());
     for keystore in to_move {
@@ -238,7 +239,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         move_or_copy(&keystore.with_extension("txt"), &target.with_extension("txt"))?;
         move_or_copy(&keystore, &target)?;
     }
-    if let Some(share) = missing_shares()?.first() {
+    let index = KeystoreIndex::read(to)?;
+    if let Some(share) = index.missing(shares).first() {
         let why = format!(
             "the keystore of this node's new key share {share} is missing or damaged. Put it back there or into {}, and start the \
              node again",
@@ -246,7 +248,8 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         );
         return Err(Error::Invalid { what: "directory of new keystores", path: from.to_owned(), why });
     }
-    crate::directory::sync_directory(to)
+    crate::directory::sync_directory(to)?;
+    Ok(index)
 }
 
 /// Moves each password file that has no keystore beside it from `from` into `archive`. The operator may have moved a keystore by hand and

@@ -1,0 +1,36 @@
+//! Which file of a directory holds which key share. Finding that out means reading every keystore, while the whole cluster waits for its
+//! switch. So the steps of a switch share an index.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use custody::KeystoreDirectory;
+use eth::PublicKeyBytes;
+
+use crate::Error;
+
+/// The readable keystores of a directory that state their public key.
+pub(super) struct KeystoreIndex {
+    pub(super) directory: PathBuf,
+    keystores: Vec<(PathBuf, PublicKeyBytes)>,
+}
+
+impl KeystoreIndex {
+    pub(super) fn read(directory: &Path) -> Result<KeystoreIndex, Error> {
+        let (found, _unreadable) = KeystoreDirectory::read(directory, None)?;
+        let keystores = found.declared().filter_map(|(path, key)| Some((path.to_owned(), key?))).collect();
+        Ok(KeystoreIndex { directory: directory.to_owned(), keystores })
+    }
+
+    /// Returns the paths of the keystores that hold these shares.
+    pub(super) fn paths_of(&self, shares: &BTreeSet<PublicKeyBytes>) -> Vec<PathBuf> {
+        let wanted = self.keystores.iter().filter(|(_, key)| shares.contains(key));
+        wanted.map(|(path, _)| path.clone()).collect()
+    }
+
+    /// Returns those of the shares that have no keystore.
+    pub(super) fn missing(&self, shares: &BTreeSet<PublicKeyBytes>) -> BTreeSet<PublicKeyBytes> {
+        let present = self.keystores.iter().map(|(_, key)| *key).collect();
+        shares - &present
+    }
+}
