@@ -168,9 +168,8 @@ fn a_node_finds_its_files_after_its_working_directory_is_renamed() {
         let mut command = phalanx();
         command.current_dir(cluster.join(started_in)).arg(command_name).args(flags);
         command.args(["--beacon-node-endpoints", &beacon_node::start(HOODI), "--p2p-port-mapping=false"]);
-        command.args(
-            ["monitoring", "validator-api", "p2p-tcp"].map(|port| format!("--{port}-address=127.0.0.1:0")),
-        );
+        command.args(["monitoring", "validator-api"].map(|port| format!("--{port}-address=127.0.0.1:0")));
+        command.args(["--p2p-tcp-address", &free_address()]);
         let (mut keeper, _) = start(&mut command);
         let renamed = cluster.with_file_name("renamed");
         fs::rename(&cluster, &renamed).expect("renamed");
