@@ -83,8 +83,7 @@ class Devnet:
             if self.is_brief
             else "--signer own --slot-ms 8000 --slots-per-epoch 4"
         )
-        # With a relay the nodes get half a minute to start, which a busy machine needs.
-        flags = f"--relay-only --slots 1000 --validators {validators} {pace}"
+        flags = f"--slots 1000 --validators {validators} {pace}"
         self.process = subprocess.Popen([program, "devnet", *flags.split()], stdout=subprocess.PIPE, text=True)
         self.url = ""
         self.lines: list[tuple[int, str]] = []
@@ -216,8 +215,8 @@ class Examination:
         self.wrong += self.browser.complaints()
 
     def one_dead(self) -> None:
-        self.expect("#state.poor", "3 of 4 nodes, but one failure can stop the cluster")
-        self.expect("#peers tbody tr:last-child", "^[^%]* not connected [^%]*$")
+        self.expect("#state.poor", "3 of 4 nodes: one more failure stops the cluster")
+        self.expect("#peers tbody tr:last-child", r"^[^%]* not connected [^%]*–( [\d.]+ % in 30 days)?$")
         if self.manual:
             self.manual.write_bytes(self.browser.picture("#validators"))
         self.look("one-dead")
