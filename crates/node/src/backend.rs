@@ -78,9 +78,8 @@ impl EngineBackend {
         ask: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest,
     ) -> Result<Answer, ApiError> {
         let (answer, answered) = oneshot::channel();
-        let stopping = || ApiError::new(503, "stopping", "the node is stopping");
-        self.requests.send(ask(answer)).await.map_err(|_| stopping())?;
-        answered.await.map_err(|_| stopping())
+        self.requests.send(ask(answer)).await.map_err(|_| validator::node_stopping())?;
+        answered.await.map_err(|_| validator::node_stopping())
     }
 
     /// Asks the engine. `wanted` extracts the expected kind of answer.

@@ -53,7 +53,9 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             }
             Err(why) => {
                 client.note_attested(slot);
-                tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
+                if why.is_news() {
+                    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
+                }
                 failed = duties;
             }
         }
@@ -152,7 +154,9 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
     client.parts.clock.until(due_ns).await;
     let committees = selected_aggregators(client, duties).into_iter();
     join_all(committees.map(|(committee, aggregators)| async move {
-        if let Err(why) = aggregate_committee(client, data, committee, aggregators).await {
+        if let Err(why) = aggregate_committee(client, data, committee, aggregators).await
+            && why.is_news()
+        {
             tracing::warn!(
                 topic = "sign", %slot, %committee, reason = why.code(), %why,
                 "the committee's aggregate was not signed"

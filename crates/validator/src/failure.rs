@@ -5,6 +5,8 @@ use custody::SignerError;
 use duty::Reason;
 use slashing::Refusal;
 
+const STOPPING: &str = "stopping";
+
 /// Why the client's part of a duty failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
@@ -42,6 +44,11 @@ pub fn optimistic_head() -> ApiError {
     ApiError::new(503, Reason::HeadOptimistic.code(), Reason::HeadOptimistic.text())
 }
 
+/// What a node answers once it has begun to stop.
+pub fn node_stopping() -> ApiError {
+    ApiError::new(503, STOPPING, "the node is stopping")
+}
+
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Failure {
         match error.reason {
@@ -58,6 +65,15 @@ impl Failure {
         match error {
             SignerError::TimedOut { .. } if !had_time => Failure::NoTimeLeft,
             error => error.into(),
+        }
+    }
+
+    /// Whether the failure is worth a warning. The node itself logs a slashing and its own stop, once for all duties.
+    pub(crate) fn is_news(&self) -> bool {
+        match self {
+            Failure::Ledger(Refusal::ValidatorSlashed) => false,
+            Failure::Node(error) => error.reason != STOPPING,
+            _ => true,
         }
     }
 
@@ -79,6 +95,13 @@ impl Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_planned_stop_causes_no_warning_for_each_duty() {
+        assert!(!Failure::from(node_stopping()).is_news());
+        assert!(!Failure::Ledger(Refusal::ValidatorSlashed).is_news());
+        assert!(Failure::from(ApiError::new(503, Reason::Expired.code(), "")).is_news());
+    }
 
     #[test]
     fn a_wrong_signature_is_the_signers_fault() {

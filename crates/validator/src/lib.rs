@@ -41,7 +41,7 @@ use tokio::task::JoinSet;
 
 pub use clock::{Clock, WallClock};
 pub use duties::{Attesters, Duties};
-pub use failure::{Failure, optimistic_head};
+pub use failure::{Failure, node_stopping, optimistic_head};
 pub use heads::Head;
 pub use signing::Permits;
 

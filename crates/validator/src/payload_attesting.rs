@@ -24,7 +24,9 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
         if duties.is_empty() { None } else { Some(duties) }
     };
     let Some(duties) = client.find_duties(Slot(slot.0 + 1), members).await else { return };
-    if let Err(why) = attest_with(&client, slot, &duties).await {
+    if let Err(why) = attest_with(&client, slot, &duties).await
+        && why.is_news()
+    {
         tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no vote on the payload was signed");
     }
 }

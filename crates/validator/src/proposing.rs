@@ -45,7 +45,9 @@ pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
 async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>) {
     let Some(duty) = duty else { return };
     let Some(randao_reveal) = sign_randao_reveal(client, duty).await else { return };
-    if let Err(why) = propose_block(client, duty, randao_reveal).await {
+    if let Err(why) = propose_block(client, duty, randao_reveal).await
+        && why.is_news()
+    {
         tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "the block or its payload was not signed");
     }
 }

@@ -199,8 +199,7 @@ pub(crate) async fn for_each_batch<Name, Work: Future>(
 
 /// Logs a failure that concerns a part of a slot's validators.
 pub(crate) fn report(slot: Slot, why: &Failure) {
-    // The node logs a slashing once.
-    if matches!(why, Failure::Ledger(Refusal::ValidatorSlashed)) {
+    if !why.is_news() {
         return;
     }
     tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a validator's part of a duty was not signed");

@@ -73,6 +73,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     };
     let (contributed, voted) = join(contributing, voting).await;
     let mut failures: Vec<Failure> = [contributed, voted].into_iter().filter_map(Result::err).collect();
+    failures.retain(Failure::is_news);
     failures.dedup_by_key(|why| why.code());
     for why in failures {
         tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a sync committee duty failed");
@@ -124,7 +125,9 @@ async fn contribute<N: Node>(
     let spec = &client.parts.spec;
     client.parts.clock.until(spec.slot_start_ns(slot) + spec.contribution_due_ns(slot)).await;
     join_all(selected.into_iter().map(|(subcommittee, contributors)| async move {
-        if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await {
+        if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await
+            && why.is_news()
+        {
             tracing::warn!(
                 topic = "sign", %slot, %subcommittee, reason = why.code(), %why,
                 "the subcommittee's contribution was not signed"

@@ -54,7 +54,7 @@ impl Report {
                 Some(previous_states) => previous_states.get(&entry.id) != Some(&state),
             };
             if should_log {
-                log(&view, &state);
+                log(&view, entry.state(now), &state);
             }
             // The status also tracks which exits this operator has approved.
             if entry.approved().contains(&board.me()) {
@@ -111,17 +111,26 @@ fn drop_oldest_closed(views: &mut Vec<Change>) {
     });
 }
 
-/// Logs a suggested change. `state` says in words how far the change has got, and comes from `Entry::state_text`.
-fn log(view: &Change, state: &str) {
+/// Logs a suggested change. `state_text` says in words how far the change has got, and comes from `Entry::state_text`.
+fn log(view: &Change, state: State, state_text: &str) {
     let Change { id, title, author, .. } = view;
-    if view.waits_for_me {
+    // An agreed suggestion still takes this operator's approval. Only a ceremony needs that, at a node that was restored since.
+    let is_needed = state == State::Open || view.restarts_nodes;
+    if view.waits_for_me && is_needed {
         tracing::warn!(
             topic = "change",
             id,
             author,
-            "a suggestion to {title} waits for this operator, {state}: see it with `phalanx approve {id}`"
+            "a suggestion to {title} waits for this operator, {state_text}: see it with `phalanx approve {id}`"
+        );
+    } else if view.restarts_nodes && state == State::Done {
+        tracing::info!(
+            topic = "change",
+            id,
+            author,
+            "the suggestion to {title}: carried out up to the switch, which `phalanx status` announces"
         );
     } else {
-        tracing::info!(topic = "change", id, author, "the suggestion to {title}: {state}");
+        tracing::info!(topic = "change", id, author, "the suggestion to {title}: {state_text}");
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct CreateDkg {
     /// Who receives the stakes after an exit: one address, or one for each validator
     #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
-    /// The network: mainnet, hoodi or sepolia
+    /// The network: mainnet, hoodi, sepolia or rehearsal
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256]

@@ -66,7 +66,7 @@ pub(crate) struct RehearsalPace {
     /// The length of a slot in milliseconds. A busy machine needs longer ones [default: what this machine can keep, but at least 4000]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(500..=60_000))]
     pub(crate) slot_ms: Option<u64>,
-    /// The slots of an epoch
+    /// The slots of an epoch, from 4 to 32
     #[arg(long, value_name = "SLOTS", default_value_t = 4, value_parser = clap::value_parser!(u64).range(4..=32))]
     pub(crate) slots_per_epoch: u64,
 }

@@ -27,7 +27,7 @@ pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::{Draft, draft};
+pub(super) use suggest::{Draft, draft, keeps_the_builders};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::FlagAnswers;

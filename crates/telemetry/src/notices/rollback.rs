@@ -83,13 +83,13 @@ pub(super) fn log_after_restore(notice: &Notice) {
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
                 topic = "backup",
-                "the cluster signs with the key shares of this restored node: this node signs again"
+                "the cluster signs with the key shares of this restored node: this node signs again as soon as its slashing ledger is confirmed too"
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "backup",
-                "no other key shares attest for these validators: this node signs again"
+                "no other key shares attest for these validators: this node signs again as soon as its slashing ledger is confirmed too"
             );
         }
         _ => {}

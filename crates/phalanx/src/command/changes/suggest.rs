@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 use change::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
+use cluster::builders::BuilderList;
 use cluster::{GroupKey, shown_address};
 use eth::Address;
 use staking::chain_view::ChainView;
@@ -25,6 +26,14 @@ pub(in crate::command) enum Draft<'a> {
     Wait { id: Id, text: String },
     /// The cluster has made this change already, as the error says. Only for a fleet is that no failure.
     Needless(anyhow::Error),
+}
+
+/// Whether the suggestion names the very builders on which the cluster has agreed already.
+pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>) -> bool {
+    let Content::Builders(new) = suggestion.entry.content() else { return false };
+    let present = store::builders::read(&suggestion.pending_changes.node.data());
+    // An agreed empty list is a decision, unlike the empty list with which a cluster begins.
+    present != BuilderList::default() && present.builders == new.builders
 }
 
 /// Checks a change without a newcomer, and stores nothing.

@@ -105,6 +105,7 @@ impl<'a> EarlierWork<'a> {
     /// Returns what the operator has to approve in this cluster.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
+            Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
             Draft::Approve(suggestion) => return vec![*suggestion],
             Draft::Wait { id, .. } => {
                 self.suggested.push(name);

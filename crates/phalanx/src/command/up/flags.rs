@@ -92,8 +92,9 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
         ),
     ] {
         if differs && let Some(flag) = settings.given(flag) {
-            let warning =
-                format!("{flag} has no effect: the cluster was made with another value. See `{remedy}`");
+            let warning = format!(
+                "{flag} has no effect: the cluster exists already, and has another value. See `{remedy}`"
+            );
             settings.warnings.push(warning);
         }
     }

@@ -48,6 +48,17 @@ fn a_repeated_command_approves_again_what_a_restored_node_has_got_back_from_its_
 }
 
 #[test]
+fn a_fleet_skips_only_the_clusters_that_have_agreed_on_these_builders() {
+    let scene = Scene::new();
+    fs::write(scene.cluster.join("fleet.toml"), "").expect("written");
+    fs::write(scene.node(0).join("builders.json"), r#"{"timestamp":1,"builders":[]}"#).expect("written");
+    let words = ["fleet", "suggest", "builders", "--none", "--yes", "--clusters", "node0,node1"];
+    let screen = finish(phalanx().current_dir(&scene.cluster).args(words)).well().stdout;
+    assert_has(&screen, &["In 1 cluster: this change is made already."]);
+    assert_eq!([0, 1].map(|node| scene.listed(node).len()), [0, 1]);
+}
+
+#[test]
 fn a_fleet_names_the_earlier_suggestion_again_and_skips_a_change_that_is_made() {
     let scene = Scene::new();
     fs::write(scene.cluster.join("fleet.toml"), "").expect("written");
