@@ -91,6 +91,19 @@ pub(crate) async fn connected_with(count: u8, limits: Limits) -> Vec<Node> {
     nodes
 }
 
+/// Two hosts with exactly one connection, for tests that count connections.
+///
+/// When a dial over TCP is slow, a host also dials QUIC on that port, and a second connection comes later. So the first host has its QUIC
+/// on another port.
+pub(crate) async fn pair_with_one_connection() -> [Node; 2] {
+    let quic = "/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("a multiaddr");
+    let mut first = start(with_host(config(0, 2), |host| host.listen.push(quic))).await;
+    let mut second = start(knowing(config(1, 2), 0, &[first.tcp_address()])).await;
+    first.wait_for_connected(1).await;
+    second.wait_for_connected(0).await;
+    [first, second]
+}
+
 /// Waits until the condition is true.
 pub(crate) async fn wait_until(mut condition: impl FnMut() -> bool) {
     let waiting = async {
@@ -102,6 +115,11 @@ pub(crate) async fn wait_until(mut condition: impl FnMut() -> bool) {
 }
 
 impl Node {
+    pub(crate) fn tcp_address(&self) -> Multiaddr {
+        let tcp = self.host.listening().iter().find(|address| address.to_string().contains("/tcp/"));
+        tcp.expect("the host listens on TCP").clone()
+    }
+
     /// The first event that `wanted` accepts. Drops the others.
     pub(crate) async fn wait_for<T>(&mut self, mut wanted: impl FnMut(Event) -> Option<T>) -> T {
         let search = async {

@@ -10,7 +10,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cluster::{Node, config, connected, knowing, start, wait_until, with_host};
+use crate::cluster::{
+    Node, config, connected, knowing, pair_with_one_connection, start, wait_until, with_host,
+};
 use crate::raw_peer::{RawPeer, frame};
 
 /// Limits with a short deadline for stalled messages.
@@ -208,7 +210,7 @@ async fn a_new_connection_next_to_an_old_one_is_reported_as_a_reconnection() {
 /// key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_program_of_the_same_operator_gets_no_messages() {
-    let mut nodes = connected(2).await;
+    let mut nodes = pair_with_one_connection().await;
     let made = |node: &Node| node.metric("p2p_peer_connection_total", "");
     let open = |node: &Node| node.metric("p2p_peer_connection_types", "direct");
     let before = (made(&nodes[0]), open(&nodes[0]));

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use wire::charon;
 
 use crate::cluster::{
-    Node, TIMEOUT, config, connected, connected_with, knowing, start, wait_until, with_host,
+    Node, TIMEOUT, config, connected, connected_with, knowing, pair_with_one_connection, start, wait_until,
+    with_host,
 };
 use crate::raw_peer::{RawPeer, frame};
 
@@ -225,7 +226,7 @@ async fn an_address_of_another_node_does_not_hide_the_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_exchange_information_when_they_connect() {
-    let mut nodes = connected(2).await;
+    let mut nodes = pair_with_one_connection().await;
     let (info, offset, round_trip) = nodes[0]
         .wait_for(|event| match event {
             Event::PeerInfo { peer: PeerIndex(1), info, clock_offset_ns, round_trip } => {

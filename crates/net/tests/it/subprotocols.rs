@@ -11,7 +11,9 @@ use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{Node, TIMEOUT, config, connected, knowing, start, wait_until, with_host};
+use crate::cluster::{
+    Node, TIMEOUT, config, connected, knowing, pair_with_one_connection, start, wait_until, with_host,
+};
 use crate::raw_peer::{RawPeer, frame};
 
 const SUBPROTOCOLS: &str = "/phalanx/lane/1";
@@ -92,9 +94,7 @@ async fn partials_arrive(node: &mut Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
-    let nodes = connected(2).await;
-    let made = || nodes[0].metric("p2p_peer_connection_total", "");
-    let before = made();
+    let nodes = pair_with_one_connection().await;
     let (asking, _questions) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
     assert_eq!(asking.connected(), [PeerIndex(0)].into(), "the lane has its own indices");
     let _other = echo(subprotocol("other", 1, &[1, 0], Some(&nodes[1]))).await;
@@ -105,10 +105,13 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
         assert!(asking.ask(PeerIndex(0), &[0; 101]).await.is_err(), "the question is too large");
         drop(answering);
     }
-    assert!(before >= 1.0 && made() == before);
+    assert_eq!(nodes[0].metric("p2p_peer_connection_total", ""), 1.0);
     assert!(nodes.iter().all(|node| node.metric("p2p_peer_faults", "") == 0.0));
-    let address = nodes[0].host.listening()[0].to_string();
-    assert_eq!(nodes[1].host.carrier().addresses_of(PeerIndex(0)).await, [address]);
+    let address = nodes[0].tcp_address().to_string();
+    let mut known = nodes[1].host.carrier().addresses_of(PeerIndex(0)).await;
+    // The peer announces its QUIC address, which may not have arrived yet.
+    known.retain(|address| !address.ends_with("/quic-v1"));
+    assert_eq!(known, [address]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
