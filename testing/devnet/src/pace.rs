@@ -22,11 +22,14 @@ const REFERENCE_RATE: f64 = 450.0;
 /// The probe uses at most so many threads, because a slot's work is a chain of steps that further processors do not shorten.
 const MOST_THREADS: usize = 4;
 
-/// The slots that four unoptimised nodes with 32 validators keep on the reference machine, with a reserve.
-const UNOPTIMISED_SLOT_MS: f64 = 4_000.0;
+/// The slots that four unoptimised nodes with 32 validators keep on the reference machine.
+///
+/// Sync contributions decide this length, since all their work falls into a slot's last third. That third is half again as long as they
+/// take, because a shared machine may be slower during the run than during the probe.
+const UNOPTIMISED_SLOT_MS: f64 = 8_000.0;
 
 /// The same for optimised nodes.
-const OPTIMISED_SLOT_MS: f64 = 2_000.0;
+const OPTIMISED_SLOT_MS: f64 = 3_000.0;
 
 /// Slots are a multiple of this, so that the probe's noise seldom changes them.
 const STEP_MS: u64 = 500;
@@ -135,6 +138,19 @@ mod tests {
     fn slots_grow_as_the_machine_slows_down_and_stay_within_their_bounds() {
         let slot_ms = |speed: f64| Pace::at_rate(speed * REFERENCE_RATE, 4_000.0, 2_000).slot_ms;
         assert_eq!([10.0, 1.0, 0.95, 0.25, 0.0].map(slot_ms), [2_000, 4_000, 4_500, 16_000, 24_000]);
+    }
+
+    #[test]
+    fn the_last_third_of_a_slot_has_a_reserve_for_the_slowest_contributions() {
+        // Each row has a machine's measured rate, and the milliseconds that its slowest contributions took.
+        for (usual_ms, rate, slowest_ms) in [
+            (UNOPTIMISED_SLOT_MS, 715.0, 1_077.0),
+            (UNOPTIMISED_SLOT_MS, 531.0, 1_601.0),
+            (OPTIMISED_SLOT_MS, 427.0, 685.0),
+        ] {
+            let third_ms = Pace::at_rate(rate, usual_ms, 2_000).slot_ms as f64 / 3.0;
+            assert!(third_ms >= 1.4 * slowest_ms, "{third_ms} ms at a rate of {rate}");
+        }
     }
 
     #[test]
