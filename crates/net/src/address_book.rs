@@ -128,8 +128,6 @@ impl AddressBook {
         addresses
             .retain(|address| transport_of(address) == transport && !self.is_avoided(peer, address, now));
         addresses
-            .retain(|address| transport_of(address) == transport && !self.is_avoided(peer, address, now));
-        addresses
     }
 
     /// All addresses, each once, configured ones first.
