@@ -87,7 +87,7 @@ pub struct Facts {
     pub validators: usize,
     /// How many of them have duties, and are not slashed.
     pub active: usize,
-    /// Whether any of them is in a sync committee, in this epoch or the next.
+    /// Whether any of them is known to be in the present sync committee or the next.
     pub is_in_sync_committee: bool,
     /// How many are slashed.
     pub slashed: usize,

@@ -104,7 +104,8 @@ impl Facts {
             active: unslashed
                 .filter(|validator| validator.is_active || validator.has_activated(epoch))
                 .count(),
-            is_in_sync_committee: history.planned.range(epoch..).any(|(_, planned)| planned.sync_members > 0),
+            is_in_sync_committee: history.planned.range(epoch..).any(|(_, planned)| planned.sync_members > 0)
+                || observed.sync_seats_end.is_some_and(|end| epoch < end),
             slashed: slashed.clone().count(),
             acknowledged: slashed.filter(|validator| history.acknowledged.contains(&validator.index)).count(),
             stages: Stages::of(&observed.validators),
@@ -363,6 +364,17 @@ mod tests {
             Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee.is_some()
         };
         assert_eq!([31, 32].map(counts), [true, false]);
+    }
+
+    #[test]
+    fn a_coming_sync_committee_counts_until_it_ends() {
+        let mut observed = Observations::new(0, Time(0));
+        observed.sync_seats_end = Some(Epoch(16));
+        let counts = |epoch| {
+            let now = Time(spec().slot_start_ns(spec().first_slot(Epoch(epoch))));
+            Facts::gather(&Identity::default(), 0, &observed, now, &spec()).is_in_sync_committee
+        };
+        assert_eq!([1, 15, 16].map(counts), [true, true, false]);
     }
 
     #[test]

@@ -280,7 +280,7 @@ fn attester(duty: &AttesterDuty, is_aggregator: bool) -> Subscription {
 }
 
 /// The first epoch of the sync committee period after this epoch's.
-fn next_period(epoch: Epoch, spec: &Spec) -> Epoch {
+pub(super) fn next_period(epoch: Epoch, spec: &Spec) -> Epoch {
     let epochs = spec.epochs_per_sync_committee_period;
     Epoch((epoch.0 / epochs + 1) * epochs)
 }

@@ -15,6 +15,7 @@ use store::clock::unix_now;
 
 use super::ChainClient;
 use super::pace::{Effort, Pace};
+use super::subscriptions::next_period;
 
 /// The queue of deposits is read once an epoch while it is short, and an epoch later for each so many deposits.
 const DEPOSITS_PER_PAUSE: usize = 4_000;
@@ -67,6 +68,29 @@ impl ChainClient {
                     state.exits.forget(|key| log.stages.get(key).is_some_and(|stage| *stage > Stage::Active));
                     state.validators = Arc::new(latest);
                 });
+            }
+        }
+    }
+
+    /// Tells the status whether the next sync committee has a validator of a cluster whose validators all exit or have exited.
+    ///
+    /// A committee is chosen a day before it serves. Without this warning, the operators would switch off their nodes in between.
+    pub(super) async fn show_sync_seats_after_exits(self) {
+        if !self.state.validator_query.are_all_leaving() {
+            return;
+        }
+        let spec = &self.config.spec;
+        let next = next_period(spec.epoch_of(self.current_slot()), spec);
+        let indices = self.known_indices();
+        let validators: Vec<_> = indices.keys().copied().collect();
+        match self.config.client.sync_duties(next, &validators).await {
+            Ok(members) => {
+                if members.iter().any(|member| indices.contains_key(&member.validator_index)) {
+                    self.config.status.update(|state| state.sync_seats_end = Some(next_period(next, spec)));
+                }
+            }
+            Err(error) => {
+                tracing::debug!(topic = "sched", %error, "cannot fetch the sync committee after the exits yet");
             }
         }
     }
@@ -203,9 +227,11 @@ fn describe_stage(stage: Stage, is_consolidated: bool) -> &'static str {
         Stage::Activating => "validators are paid, and wait for their activation",
         Stage::Active => "validators are active",
         Stage::Exiting if is_consolidated => {
-            "validators are being consolidated into others; keep the node running until they have exited"
+            "validators are being consolidated into others; keep the node running until they have exited and are in no sync committee"
         }
-        Stage::Exiting => "validators are exiting; keep the node running until they have exited",
+        Stage::Exiting => {
+            "validators are exiting; keep the node running until they have exited and are in no sync committee"
+        }
         Stage::Slashed => "validators are slashed, and the rest of their stake waits for its withdrawal",
         Stage::Exited if is_consolidated => {
             "validators have exited, and their stake waits to move into others"

@@ -41,6 +41,19 @@ impl ValidatorQuery {
         self.listed.lock().iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())).collect()
     }
 
+    /// Whether some validator has been active, and each such validator exits or has exited.
+    pub(super) fn are_all_leaving(&self) -> bool {
+        let mut is_any_leaving = false;
+        for validator in self.listed.lock().iter() {
+            match validator.status {
+                ValidatorStatus::ActiveOngoing => return false,
+                ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued => {}
+                _ => is_any_leaving = true,
+            }
+        }
+        is_any_leaving
+    }
+
     /// The slashed validators that are still active, or that this process has known unslashed. An older slashing must not stop a cluster
     /// that has just been upgraded.
     fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {

@@ -100,6 +100,27 @@ async fn a_validator_without_an_index_does_not_hold_up_the_others_and_joins_them
 }
 
 #[tokio::test]
+async fn the_status_learns_of_the_next_sync_committee_once_all_validators_leave() {
+    let chain_with = async |statuses| {
+        let chain = chain_at(with_duties().route(VALIDATORS, post(Json(listed(statuses))))).await;
+        assert_eq!(attesters(&chain, Epoch(1)).await, Some(2));
+        chain
+    };
+    let seats_end = |chain: &ChainClient| chain.config.status.read(|state| state.sync_seats_end);
+
+    let staying = chain_with(["active_ongoing", "exited_unslashed"]).await;
+    staying.clone().show_sync_seats_after_exits().await;
+    assert_eq!(seats_end(&staying), None, "a cluster that goes on makes no such request");
+
+    for statuses in [["active_exiting", "exited_unslashed"], ["withdrawal_done", "pending_initialized"]] {
+        let leaving = chain_with(statuses).await;
+        until(async || seats_end(&leaving).is_some()).await;
+        let end = seats_end(&leaving).expect("it is known");
+        assert!(end > leaving.config.spec.epoch_of(leaving.current_slot()));
+    }
+}
+
+#[tokio::test]
 async fn a_validator_that_an_answer_omits_keeps_its_index_and_its_status() {
     let queries = AtomicUsize::new(0);
     let chain = chain_answering(move |path| match path {
