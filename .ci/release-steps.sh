@@ -8,7 +8,7 @@ groups[engines]='service fleet docker kubernetes stacks image'
 cargo='Cargo.toml Cargo.lock .cargo'
 without_tests=':(exclude,glob)crates/**/tests/** :(exclude,glob)crates/**/tests.rs'
 core="$cargo $(echo crates/{eth,bls,qbft,cluster,slashing,dkg,change,duty,wire}) testing/sim :(exclude)testing/sim/tests $without_tests"
-program_and_tests="$cargo crates testing/mockchain testing/devnet"
+program_and_tests="$cargo crates"
 program="$program_and_tests $without_tests"
 # The packages contain the changelog, and some scripts type the manual's commands.
 package="$program xtask packaging Dockerfile compose.yaml docs/operate CHANGELOG.md"
@@ -17,7 +17,7 @@ declare -A inputs=(
   [sweeps]="$program_and_tests testing/sim"
   [model]="$core testing/model"
   [proof]="$core proof .ci/proof .ci/requirements.txt"
-  [known-bugs]="$program_and_tests research testing xtask"
+  [known-bugs]="$program_and_tests testing xtask"
   [devnets]="$program testing/tools e2e/clients e2e/lib"
   [habits]=$program
   [lapses]=$program

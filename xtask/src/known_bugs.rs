@@ -17,12 +17,8 @@ const PLACE: &str = "target/known-bugs";
 
 /// The directories with crates, and their names in the copy. Cargo builds both workspaces in one place, where it tells crates apart by
 /// their paths below the root. So the two workspaces share the builds of other people's crates, but none of their own.
-const RENAMED: [(&str, &str); 4] = [
-    ("crates", "crates-with-bugs"),
-    ("research", "research-with-bugs"),
-    ("testing", "testing-with-bugs"),
-    ("xtask", "xtask-with-bugs"),
-];
+const RENAMED: [(&str, &str); 3] =
+    [("crates", "crates-with-bugs"), ("testing", "testing-with-bugs"), ("xtask", "xtask-with-bugs")];
 
 const USAGE: &str = "usage: cargo xtask known-bugs [PART OF A NAME] [--search WORLDS]
 Builds the bugs of other clients into a copy of the workspace. There each test of known bugs must pass without its bug and

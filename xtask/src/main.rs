@@ -98,7 +98,9 @@ fn packages(root: &Path) -> Vec<PathBuf> {
     let mut packages = Vec::new();
     for directory in ["crates", "testing", "research"] {
         let entries = std::fs::read_dir(root.join(directory)).expect("the workspace has crates");
-        packages.extend(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()));
+        packages.extend(
+            entries.flatten().map(|entry| entry.path()).filter(|path| path.join("Cargo.toml").exists()),
+        );
     }
     packages.retain(|package| !LOOSE_PROGRAMS.contains(&name(package).as_str()));
     packages.sort();

@@ -46,7 +46,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     run(&mut build)?;
     let targets = release.root.join(targets.unwrap_or_else(|| "target".into()));
     let built = targets.join(&release.target).join("release/phalanx");
-    same_everywhere(&built, &[&targets, &release.root.join("crates"), &release.root.join("testing")])?;
+    same_everywhere(&built, &[&targets, &release.root.join("crates")])?;
     Ok(built)
 }
 

@@ -19,28 +19,27 @@ pub enum Input {
     ClientRecordings,
 }
 
-/// The path of an input: the one in the input's variable, or else the first of its usual places that exists.
+/// The path of an input: the one in the input's variable, or else its usual place.
 ///
 /// # Panics
 /// The input is missing.
 pub fn find(input: Input) -> PathBuf {
-    let (variable, usual_places): (&str, &[&str]) = match input {
-        Input::Vectors => ("PHALANX_VECTORS", &["../shared/vectors", "target/vectors"]),
-        Input::SpecificationVectors => ("PHALANX_SSZ_STATIC", &["target/ssz-vectors/tests"]),
-        Input::DepositTool => ("PHALANX_DEPOSIT_ORACLE", &["target/deposit-oracle/venv/bin/python"]),
-        Input::ClientRecordings => ("PHALANX_CLIENT_RECORDINGS", &["../shared/facts/traffic"]),
+    let (variable, usual_place) = match input {
+        Input::Vectors => ("PHALANX_VECTORS", "target/vectors"),
+        Input::SpecificationVectors => ("PHALANX_SSZ_STATIC", "target/ssz-vectors/tests"),
+        Input::DepositTool => ("PHALANX_DEPOSIT_ORACLE", "target/deposit-oracle/venv/bin/python"),
+        Input::ClientRecordings => ("PHALANX_CLIENT_RECORDINGS", "target/client-recordings"),
     };
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let places: Vec<PathBuf> = match std::env::var_os(variable) {
-        Some(named) => vec![named.into()],
-        None => usual_places.iter().map(|place| repository.join(place)).collect(),
+    let place = match std::env::var_os(variable) {
+        Some(named) => PathBuf::from(named),
+        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(usual_place),
     };
-    match places.iter().find(|place| place.exists()) {
-        Some(place) => place.clone(),
-        None => panic!(
-            "{input:?} is in none of {places:?}. Run .ci/inputs, or set {variable} (see CONTRIBUTING.md)"
-        ),
-    }
+
+    assert!(
+        place.exists(),
+        "{input:?} is not in {place:?}. Run .ci/inputs, or set {variable} (see CONTRIBUTING.md)"
+    );
+    place
 }
 
 /// The content of a file of the distributed validator specifications' vectors.
