@@ -8,7 +8,7 @@ e2e=$(realpath "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/..")
 # The next port that nobody uses: outgoing connections take some for a while.
 free() { # PORT
   local port=$1
-  while ss -Htan | grep -q ":$port "; do port=$((port + 10)); done
+  while grep -q ":$port " <(ss -Htan); do port=$((port + 10)); done
   echo "$port"
 }
 

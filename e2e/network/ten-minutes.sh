@@ -51,7 +51,7 @@ attests() {
 for i in 0 1 2 3; do [ "$i" = "$wrong" ] || wait_for $((60 * slot + 60)) "machine $i attesting" attests "$i"; done
 if [ -n "$wrong" ]; then
   wait_for 60 "machine $wrong naming its clock" grep -qi "clock" "$dir/$wrong/log"
-  grep -i "clock" "$dir/$wrong/log" | head -n 1
+  grep -i -m 1 "clock" "$dir/$wrong/log"
 fi
 echo "all machines attest after $(since), with $typed commands typed"
 done=yes

@@ -52,7 +52,7 @@ lose() {
 bring_backup() { type_line "$1" "$(manual install.md "cat > FILE" | sed 's/FILE/backup.age/g')"; }
 
 step_health() {
-  for i in "${cluster[@]}"; do wait_for 90 "a healthy container on machine $i" eval 'docker_on "$i" compose ps | grep -qF "(healthy)"'; done
+  for i in "${cluster[@]}"; do wait_for 90 "a healthy container on machine $i" eval 'docker_on "$i" compose ps | grep -F "(healthy)" >/dev/null'; done
 }
 
 step_removal() {

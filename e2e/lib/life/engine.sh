@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A Docker engine for each machine, and the project's image. No registry is needed.
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$project/Cargo.toml" | head -n 1)
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$project/Cargo.toml" | sed -n 1p)
 # The builder of Debian's engine. The client finds its engine through the machine's directory.
 export DOCKER_BUILDKIT=0 DOCKER_HOST=unix://docker.sock DOCKER_CONFIG=$dir/client COMPOSE_PROGRESS=quiet
 mkdir -p "$DOCKER_CONFIG/cli-plugins"

@@ -69,7 +69,7 @@ step_alerts() {
   no_warning 0
 }
 
-opens_keystores() { log_of "$1" | grep -F -e "Phalanx starts" -e "signs with its own key shares" | tail -n 1 | grep -q signs; }
+opens_keystores() { log_of "$1" | grep -F -e "Phalanx starts" -e "signs with its own key shares" | tail -n 1 | grep signs >/dev/null; }
 step_passphrase() {
   for i in "${protected[@]}"; do
     in_its_turn "$i" protect_keystores "$i"

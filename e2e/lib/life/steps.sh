@@ -45,7 +45,7 @@ types_passphrase() {
 }
 finish_terminal() { wait $! || { tail -n 5 "$dir/$1/$2" >&2; exit 1; }; } # MACHINE LOG
 in_terminal() { at_terminal "$1" "$2" confirms_the_number "$(command_line "$1" "${@:3}")"; } # MACHINE LOG ARGUMENT…
-number_in() { grep -Eos -m 1 '([0-9]{5} ){4}[0-9]{5}' "$1"; }
+number_in() { grep -Eos '([0-9]{5} ){4}[0-9]{5}' "$1" | sed -n 1p; }
 
 has_come() { [ "$(present_slot)" -ge "$1" ]; }
 let_pass() { wait_for $((($1 + 2) * epoch)) "the chain going on" has_come $(($(present_slot) + epoch_slots * $1)); }
@@ -92,7 +92,7 @@ step_validators() {
   local file
   validators=$((validators + 1))
   change_the_lock validators 1
-  file=$(look "${cluster[0]}" deposit check --without-backups | grep -o '\.charon/[^ ]*deposit-data\.json' | head -n 1)
+  file=$(look "${cluster[0]}" deposit check --without-backups | grep -o '\.charon/[^ ]*deposit-data\.json' | sed -n 1p)
   pay "$dir/${cluster[0]}/$file" >/dev/null
   all_are_active
 }

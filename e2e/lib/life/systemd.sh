@@ -29,7 +29,7 @@ type_inside() { type_line "$1" "$(inside "$@")"; } # MACHINE LINE
 ask_inside() { bash -c "$(inside "$@")" </dev/null; } # MACHINE LINE
 
 has_booted() {
-  pgrep --parent "$2" --exact systemd >"$dir/$1/init" && ask_inside "$1" "systemctl is-system-running" 2>&1 | grep -q 'running\|degraded'
+  pgrep --parent "$2" --exact systemd >"$dir/$1/init" && ask_inside "$1" "systemctl is-system-running" 2>&1 | grep 'running\|degraded' >/dev/null
 }
 boot() { # MACHINE
   mkdir -p "/sys/fs/cgroup/machine$1"

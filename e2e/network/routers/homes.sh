@@ -196,7 +196,7 @@ restart() { kill "${NODE[$1]}"; within 30 has_ended "$1" || cannot "node $1 does
 
 said() { grep -av 'PHALANX1\|^$' "$1.log" | tail -n "${2:-2}" | tr '\n' ' ' | cut -c1-330; }
 # says I PATTERN…: the terminal of that operator shows each pattern, after the last `clear_terminals`.
-says() { local i=$1 pattern; shift; for pattern in "$@"; do tail -n "+$((${SEEN[i]:-0} + 1))" "$i.log" | grep -av PHALANX1 | grep -Eiq -- "$pattern" || return 1; done; }
+says() { local i=$1 pattern; shift; for pattern in "$@"; do tail -n "+$((${SEEN[i]:-0} + 1))" "$i.log" | grep -av PHALANX1 | grep -Ei -- "$pattern" >/dev/null || return 1; done; }
 clear_terminals() { local i; for i in "${MACHINES[@]}"; do SEEN[i]=$(wc -l < "$i.log"); done; }
 # links I: one word for each peer that answers pings, such as 0-2:direct/tcp.
 links() {
