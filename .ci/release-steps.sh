@@ -49,7 +49,7 @@ packed_program=$packed/unpacked/usr/bin/phalanx
 # A step calls this with the program that it tests, for the table.
 note_program() { sha256sum "$1" | cut -c1-12 >"$program_note"; }
 
-# An unoptimised cluster gets longer slots.
+# Without --slot-ms, a devnet measures the machine and chooses its slots. One with delays or faulty beacon nodes gets at least 12 s.
 devnet() { .ci/in-wall-time target/debug/phalanx devnet "$@"; }
 # Built together with a test, the programs share their crates with those of `cargo test --workspace`.
 build() {
@@ -120,12 +120,12 @@ step_known-bugs() { cargo xtask known-bugs; }
 
 step_devnets() {
   build
-  devnet --ceremony --signer own --slots 10 --slot-ms 4000
-  devnet --signer web3signer --slots 8 --slot-ms 4000
-  devnet --fork gloas@1 --slots-per-epoch 4 --slots 10 --slot-ms 6000 --signer own
-  devnet --signer mixed --validators 16 --round-trip-ms 80 --uplink-mbit 25 --blobs 6 --slots 6 --slot-ms 6000
+  devnet --ceremony --signer own --slots 10
+  devnet --signer web3signer --slots 8 --pace-factor 2
+  devnet --fork gloas@1 --slots-per-epoch 4 --slots 10 --signer own --pace-factor 2
+  devnet --signer mixed --validators 16 --round-trip-ms 80 --uplink-mbit 25 --blobs 6 --slots 6
   # Each node leads in one of four slots, and a peer has to publish the block of node 0.
-  devnet --signer own --beacon-fault 0=keeps-blocks --blobs 6 --slots 4 --slot-ms 6000
+  devnet --signer own --beacon-fault 0=keeps-blocks --blobs 6 --slots 4
   # The commands of the runs with real clients.
   PROFILE=dev OURS=4 .ci/in-wall-time bash e2e/clients/check.sh
 }
@@ -190,7 +190,7 @@ step_arm64() {
   cargo xtask dist --target aarch64-unknown-linux-gnu
   dpkg-deb --extract target/packages/phalanx_*_arm64.deb target/packages/unpacked
   # With node 3 killed, every duty needs the emulated node.
-  .ci/in-wall-time "$packed_program" devnet --signer own --validators 4 --slots 8 --slot-ms 12000 \
+  .ci/in-wall-time "$packed_program" devnet --signer own --validators 4 --slots 8 --pace-factor 8 \
     --kill 3@2 --foreign "0=qemu-aarch64 -L /usr/aarch64-linux-gnu $PWD/target/packages/unpacked/usr/bin/phalanx {run}"
 }
 

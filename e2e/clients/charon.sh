@@ -34,7 +34,7 @@ course() { # RUN FLAGS…
   local run=$1
   shift
   # Charon's deadlines are parts of a slot, and the devnet's usual slots are too short for them.
-  [[ ${EXTRA:-} = *--slot-ms* ]] || set -- "$@" --slot-ms "${slot_ms:-6000}"
+  [[ ${EXTRA:-} = *--slot-ms* || ${EXTRA:-} = *--pace-factor* ]] || set -- "$@" --slot-ms "${slot_ms:-6000}"
   printf '\n== %s\n' "$run"
   "$phalanx" devnet --preset mainnet --slots-per-epoch "$epoch" --validators "$validators" --slots "$slots" \
     --one-subcommittee-from "$several" --dir "$dir/$run" "${extra[@]}" "$@" || failed+=("$run")

@@ -41,4 +41,4 @@ course() {
 run
 
 # The commands of charon.sh, with this program in Charon's place.
-CHARON=$phalanx PHALANX=$phalanx VALIDATORS=4 SLOTS=6 DIR=$dir/charon EXTRA="--slot-ms 4000" bash "$e2e/clients/charon.sh" relay
+CHARON=$phalanx PHALANX=$phalanx VALIDATORS=4 SLOTS=6 DIR=$dir/charon EXTRA="--pace-factor 2" bash "$e2e/clients/charon.sh" relay

@@ -11,6 +11,9 @@ all_steps="isolation addition fee-recipient restart damage backup usage replacem
 . "$e2e/lib/life/systemd.sh"
 
 clusters=${CLUSTERS:-2} validators=0 home=/var/lib/phalanx-fleet
+# At a switch, the nodes of all clusters restart and derive their keys within one slot. For each cluster, that is about twice the work of
+# a usual slot, and one more part is the reserve.
+pace_factor=$((clusters < 10 ? 2 * clusters + 1 : 20))
 fail() { echo "$*" >&2; exit 1; }
 
 command_line() {

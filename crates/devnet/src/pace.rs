@@ -47,10 +47,12 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Measures the machine for such a cluster, which takes under a second. The slots are no shorter than `least_slot_ms`.
-    pub fn measure(nodes: u8, validators: u64, least_slot_ms: u64) -> Pace {
+    /// Measures the machine for such a cluster, which takes under a second. The slots are no shorter than `least_slot_ms`. The cluster
+    /// is taken to need `factor` times the usual time for its work.
+    pub fn measure(nodes: u8, validators: u64, factor: u8, least_slot_ms: u64) -> Pace {
         let usual_ms = if cfg!(debug_assertions) { UNOPTIMISED_SLOT_MS } else { OPTIMISED_SLOT_MS };
-        Pace::at_rate(measure_rate(), usual_ms * relative_work(nodes, validators), least_slot_ms)
+        let work = relative_work(nodes, validators) * f64::from(factor);
+        Pace::at_rate(measure_rate(), usual_ms * work, least_slot_ms)
     }
 
     /// Measures the machine for a test's cluster, which keeps slots of `reference_ms` with one of the reference machine's two processors.

@@ -67,6 +67,8 @@ async fn headstart_seconds(options: &Options, validators: usize) -> u64 {
     let measuring =
         tokio::task::spawn_blocking(move || pace::measure_time_for(Duration::from_secs(computing)));
     let mut seconds = measuring.await.expect("the measurement does not panic").as_secs();
+    seconds *= u64::from(options.pace_factor);
+
     let is_plain = options.foreign.iter().all(Foreign::is_phalanx) && !options.relay_only;
     if !is_plain {
         seconds += HEADSTART_DISCOVERY_SECONDS;

@@ -27,6 +27,8 @@ pub struct Options {
     pub slots: u64,
     /// Duration of a slot of the embedded chain, milliseconds.
     pub slot_ms: u64,
+    /// How many times the usual time the nodes need for their work, as under an emulator.
+    pub pace_factor: u8,
     /// Preset of the embedded chain.
     pub preset: Preset,
     /// Slots of an epoch of the embedded chain, if not those of the preset.
@@ -92,6 +94,7 @@ impl Options {
             validators: 32,
             slots: 34,
             slot_ms: 2000,
+            pace_factor: 1,
             preset: Preset::Minimal,
             slots_per_epoch: None,
             fork: None,

@@ -137,6 +137,10 @@ pub(crate) struct Devnet {
     /// killed nodes, since each round with a killed leader takes time; 12000 at a distance, and with --beacon-nodes or --beacon-fault].
     #[arg(long, help_heading = "Chain")]
     pub(crate) slot_ms: Option<u64>,
+    /// Allow the nodes this many times the usual time for their start and their work, from 1 to 20. A node under an emulator needs that.
+    /// It does not change the slots of --slot-ms
+    #[arg(long, value_name = "FACTOR", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=20), help_heading = "Chain")]
+    pub(crate) pace_factor: u8,
     /// The number of blobs in each block.
     #[arg(long, default_value_t = 0, help_heading = "Chain")]
     pub(crate) blobs: usize,

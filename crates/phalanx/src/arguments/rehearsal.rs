@@ -66,6 +66,9 @@ pub(crate) struct RehearsalPace {
     /// The length of a slot in milliseconds. A busy machine needs longer ones [default: what this machine can keep, but at least 4000]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(500..=60_000))]
     pub(crate) slot_ms: Option<u64>,
+    /// Choose the slots for this many times the work of one small cluster, from 1 to 20. It does not change the slots of --slot-ms
+    #[arg(long, value_name = "FACTOR", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=20))]
+    pub(crate) pace_factor: u8,
     /// The slots of an epoch, from 4 to 32
     #[arg(long, value_name = "SLOTS", default_value_t = 4, value_parser = clap::value_parser!(u64).range(4..=32))]
     pub(crate) slots_per_epoch: u64,

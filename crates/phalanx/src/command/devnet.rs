@@ -23,7 +23,7 @@ pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
     let mut options = options(arguments)?;
     if paces_itself {
         options.check()?;
-        let pace = Pace::measure(options.nodes, options.validators, options.slot_ms);
+        let pace = Pace::measure(options.nodes, options.validators, options.pace_factor, options.slot_ms);
         options.slot_ms = pace.slot_ms;
         print_progress(&pace, is_json);
     }
@@ -100,6 +100,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     options.one_subcommittee_from = arguments.one_subcommittee_from.map(ValidatorIndex);
     options.replace = arguments.replace.map(Slot);
     options.slot_ms = arguments.slot_ms.unwrap_or_else(|| options.good_slot_ms());
+    options.pace_factor = arguments.pace_factor;
     options.dir = arguments.dir.as_deref().map(Into::into);
     options.beacon_node = arguments.beacon_node.map(|url| url.0);
     options.exits = exits(arguments.exit, &options);

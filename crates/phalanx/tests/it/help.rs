@@ -204,6 +204,7 @@ fn the_flags_of_devnet_are_these() {
         "node-flags",
         "nodes",
         "one-subcommittee-from",
+        "pace-factor",
         "payload-kib",
         "preset",
         "relay",

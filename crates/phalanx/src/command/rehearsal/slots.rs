@@ -20,6 +20,6 @@ pub(super) fn chain_config(listen: SocketAddr, flags: RehearsalPace) -> (ChainCo
     if let Some(slot_ms) = flags.slot_ms {
         return (config(slot_ms), None);
     }
-    let measured = Pace::measure(OPERATORS as u8, VALIDATORS, LEAST_SLOT_MS);
+    let measured = Pace::measure(OPERATORS as u8, VALIDATORS, flags.pace_factor, LEAST_SLOT_MS);
     (config(measured.slot_ms), Some(measured))
 }
