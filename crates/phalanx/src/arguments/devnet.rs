@@ -10,6 +10,10 @@ use super::{Log, Secret};
 
 #[derive(Debug, Args)]
 pub(crate) struct Devnet {
+    /// Show in about a minute that no duty is lost when a node dies. It means 8 validators, 5 slots and --kill 3@3, and says what to
+    /// try next
+    #[arg(long, conflicts_with_all = ["beacon_node", "json", "slots"])]
+    pub(crate) demo: bool,
     /// The number of nodes: 4, 7, 10 or 13.
     #[arg(long, default_value = "4", value_parser = ["4", "7", "10", "13"], help_heading = "Cluster")]
     pub(crate) nodes: String,

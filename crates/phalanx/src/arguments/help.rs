@@ -113,7 +113,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("combine", "cluster-dir node-dir output-dir ask-passphrase", "--node-dir node0 --node-dir node1 --node-dir node2"),
     ("report", "from to json csv data-dir", "--from 2026-11-01 --to 2026-11-30 --csv operators"),
     ("replay", "duty missed data-dir", "--missed"),
-    ("devnet", "nodes validators slots kill slot-ms json", "--nodes 4 --kill 2@10"),
+    ("devnet", "demo nodes validators slots kill slot-ms json", "--nodes 4 --kill 2@10"),
     ("rehearsal start", "slot-ms slots-per-epoch", "--slot-ms 6000"),
     ("rehearsal chain", "address slot-ms slots-per-epoch", "--slot-ms 6000"),
     ("rehearsal deposit", "address", "operator0/.charon/deposit-data.json"),

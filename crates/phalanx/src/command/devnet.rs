@@ -1,5 +1,7 @@
 //! `phalanx devnet`.
 
+mod demo;
+
 use std::fmt::Display;
 use std::io::Write;
 use std::process::ExitCode;
@@ -16,8 +18,13 @@ use crate::signals::StopSignals;
 use crate::terminal;
 
 /// Runs a cluster and prints a report. The exit code is 0 only without missed duties and problems.
-pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
+    let is_demo = arguments.demo;
+    if is_demo {
+        demo::complete(&mut arguments);
+    }
+
     let is_json = arguments.json;
     let paces_itself = arguments.slot_ms.is_none() && arguments.beacon_node.is_none();
     let mut options = options(arguments)?;
@@ -27,6 +34,8 @@ pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
         options.slot_ms = pace.slot_ms;
         print_progress(&pace, is_json);
     }
+
+    let dead = options.most_dead();
     let runtime = runtime()?;
     let report = runtime.block_on(async {
         let shutdown = CancellationToken::new();
@@ -35,7 +44,11 @@ pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
             .await
             .map_err(anyhow::Error::from)
     })?;
+
     terminal::say(&if is_json { format!("{:#}", report.to_json()) } else { format!("\n{report}") })?;
+    if is_demo && !report.interrupted {
+        terminal::say(&demo::closing_words(&report, dead))?;
+    }
     Ok(code(&report))
 }
 

@@ -188,6 +188,7 @@ fn the_flags_of_devnet_are_these() {
         "ceremony",
         "clients",
         "config-file",
+        "demo",
         "dir",
         "exit",
         "foreign",

@@ -1,0 +1,70 @@
+//! `phalanx devnet --demo`: a short run in which a node dies, and what a newcomer reads after its report.
+
+use devnet::run::Report;
+
+use crate::arguments::Devnet;
+
+/// With eight slots in an epoch, one of them attests in each slot.
+const VALIDATORS: u64 = 8;
+const SLOTS: u64 = 5;
+const KILLED_NODE: usize = 3;
+const SLOT_OF_THE_KILL: u64 = 3;
+
+/// Adds the flags for which `--demo` stands.
+pub(super) fn complete(arguments: &mut Devnet) {
+    arguments.validators.get_or_insert(VALIDATORS);
+    arguments.slots = Some(SLOTS);
+    if arguments.kill.iter().all(|(node, _)| *node != KILLED_NODE) {
+        arguments.kill.push((KILLED_NODE, SLOT_OF_THE_KILL));
+    }
+}
+
+/// What a run with so many dead nodes has shown, and what to type next.
+pub(super) fn closing_words(report: &Report, dead: usize) -> String {
+    // Whoever has typed `cargo run` has not installed the program.
+    let program = if std::env::var_os("CARGO").is_some() { "cargo run --" } else { "phalanx" };
+    format!("\n{}\n\n{}", outcome(usize::from(report.nodes), dead, report.is_clean()), next_steps(program))
+}
+
+fn outcome(nodes: usize, dead: usize, is_clean: bool) -> String {
+    let threshold = qbft::quorum(nodes);
+    if is_clean {
+        format!("{dead} of {nodes} nodes died, and no duty was lost, because any {threshold} nodes can sign.")
+    } else if nodes - dead < threshold {
+        format!(
+            "{dead} of {nodes} nodes died. A signature needs {threshold} nodes, so the cluster stopped signing."
+        )
+    } else {
+        format!(
+            "{dead} of {nodes} nodes died, which should cost no duty. The lines with \"!\" say what went wrong."
+        )
+    }
+}
+
+fn next_steps(program: &str) -> String {
+    format!(
+        "Next, practise a cluster's life from the deposit to the exit, alone and without money:\n  {program} rehearsal start"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_closing_words_claim_only_what_the_run_has_shown() {
+        assert_eq!(
+            outcome(4, 1, true),
+            "1 of 4 nodes died, and no duty was lost, because any 3 nodes can sign."
+        );
+        assert_eq!(
+            outcome(4, 2, false),
+            "2 of 4 nodes died. A signature needs 3 nodes, so the cluster stopped signing."
+        );
+        assert_eq!(
+            outcome(7, 2, false),
+            "2 of 7 nodes died, which should cost no duty. The lines with \"!\" say what went wrong."
+        );
+        assert!(next_steps("cargo run --").ends_with(":\n  cargo run -- rehearsal start"));
+    }
+}
