@@ -103,7 +103,7 @@ step_simulation() { bash .ci/sim; }
 
 step_sweeps() {
   bash .ci/inputs
-  PHALANX_LONG_SWEEPS=1 cargo test --locked --package features --package duty --package sim --tests -- \
+  PHALANX_LONG_SWEEPS=1 cargo test --locked --package features --package duty-tests --package sim --tests -- \
     --ignored --skip by_hand_ --skip proof:: --skip vectors
 }
 

@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode};
 
 use self::patches::{DIRECTORY, SEEDED, Texts, patched, patches};
 use crate::sources::tracked;
-use crate::{name, read, target};
+use crate::{name, package_of_tests, read, target};
 
 /// Where the copy is, below the root.
 const PLACE: &str = "target/known-bugs";
@@ -111,12 +111,13 @@ fn is_found(root: &Path, patch: &str, cargo: impl Fn() -> Command) -> bool {
     let Some(found_by) = text.lines().find_map(|line| line.strip_prefix("found by: ")) else { return false };
     let own = bug.split("::").next().unwrap_or_default();
     let (package, test) = found_by.split_once(' ').unwrap_or((own, found_by));
+    let package = package_of_tests(root, package);
     let arguments = [
         "test",
         "--package",
         "features",
         "--package",
-        package,
+        &package,
         "--tests",
         "--quiet",
         "--",

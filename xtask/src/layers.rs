@@ -17,8 +17,9 @@ const ALLOWED: &[(&str, &str)] = &[
     ("wire", "eth bls qbft cluster dkg duty"),
     ("diagnosis", "eth qbft cluster slashing change duty wire"),
     ("confinement", ""),
+    ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
-    ("custody", "eth bls cluster dkg slashing"),
+    ("custody", "eth bls cluster dkg slashing key-derivation"),
     ("https", ""),
     ("beacon", "eth bls cluster https"),
     ("signer", "eth bls cluster duty custody https"),
@@ -107,11 +108,12 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
                     "{location} may not use {dependency}, which is in the same or a higher layer"
                 ));
             }
-            if name == "custody"
+            if ["custody", "key-derivation"].contains(&name.as_str())
                 && !is_package
                 && !CUSTODY_MAY_USE.split(' ').any(|allowed| allowed == dependency)
             {
-                complaints.push(format!("crates/custody holds the key shares and may not use {dependency}"));
+                complaints
+                    .push(format!("{location} runs beside the key shares and may not use {dependency}"));
             }
             let is_encoder = name == "wire" && dependency == "prost";
             if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {

@@ -107,6 +107,15 @@ fn packages(root: &Path) -> Vec<PathBuf> {
     packages
 }
 
+/// The package that builds a crate's tests.
+fn package_of_tests(root: &Path, name: &str) -> String {
+    if root.join("crates").join(name).join("tests/Cargo.toml").exists() {
+        format!("{name}-tests")
+    } else {
+        name.to_owned()
+    }
+}
+
 /// A crate's directory below the root, such as `crates/eth`.
 fn location(package: &Path) -> String {
     format!("{}/{}", package.parent().map(name).unwrap_or_default(), name(package))

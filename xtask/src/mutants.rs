@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Instant;
 
-use crate::read;
+use crate::{package_of_tests, read};
 
 /// The crates that are tested so, each by its own tests.
 const CRATES: [&str; 7] = ["qbft", "slashing", "bls", "custody", "signer", "dkg", "duty"];
@@ -144,8 +144,8 @@ impl Asked {
             None => command.args(["--timeout-multiplier", "3", "--minimum-test-timeout", "30"]),
         };
         command.arg("--output").arg(&home);
-        // Builds run one after the other in one directory, each on top of the one before, without debug information.
-        command.env("CARGO_TARGET_DIR", home.join("target")).env("CARGO_PROFILE_DEV_DEBUG", "0");
+        // Builds run one after the other in one directory, each on top of the one before.
+        command.env("CARGO_TARGET_DIR", home.join("target"));
         command.env("CARGO_INCREMENTAL", "1");
         // The end of the time would be shown with two backtraces.
         command.env("RUST_BACKTRACE", "0");
@@ -153,6 +153,13 @@ impl Asked {
         command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
         if let Some((number, of)) = self.part {
             command.args(["--shard", &format!("{}/{of}", number - 1), "--sharding", "round-robin"]);
+        }
+        for name in &self.crates {
+            let tests = package_of_tests(root, name);
+            // As an argument of cargo, the package also reaches the run without a mutant, from which the time limits follow.
+            if tests != *name {
+                command.arg(format!("--cargo-arg=--package={tests}"));
+            }
         }
         // Skips doc tests: they are slow to compile and check nothing here.
         command.args(["--", "--tests"]);

@@ -40,6 +40,9 @@ const READS_OTHERS: &[&str] = &[
 /// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
 const WITH_UNSAFE: &[&str] = &["bls", "confinement", "custody", "node", "phalanx"];
 
+/// The crates for which `Cargo.toml` switches debug assertions off.
+const WITHOUT_DEBUG_ASSERTIONS: &[&str] = &["change", "duty", "eth", "qbft", "sim", "slashing"];
+
 /// Words that no tracked file may contain: marks of unfinished work and paths of one machine.
 fn unwanted() -> Vec<String> {
     ["todo", "unimplemented"]
@@ -93,6 +96,9 @@ fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<S
     let lines = text.lines().count();
     if lines > MAX_LINES {
         complaints.push(format!("{shown} has {lines} lines, more than {MAX_LINES}: it has two subjects"));
+    }
+    if WITHOUT_DEBUG_ASSERTIONS.contains(&name(package).as_str()) && text.contains("debug_assert") {
+        complaints.push(format!("{shown} has a debug assertion, which no profile of this crate checks"));
     }
     if READS_OTHERS.iter().any(|place| shown.starts_with(&format!("crates/{place}"))) {
         let complaint =

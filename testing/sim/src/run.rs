@@ -165,7 +165,7 @@ fn check_recovery(world: &World, votes: Range<u64>) -> Result<(), Violation> {
     // Clients ask for selection proofs as an epoch begins. Lost ones are missing until the next.
     let epoch = world.spec.slots_per_epoch;
     let next_epoch = votes.start.next_multiple_of(epoch);
-    debug_assert!(QUIET_SLOTS >= epoch + RECOVERY_SLOTS + LAST_SLOTS);
+    assert!(QUIET_SLOTS >= epoch + RECOVERY_SLOTS + LAST_SLOTS);
     world.check_everything(next_epoch..votes.end)?;
     world.check_nobody_waits()
 }

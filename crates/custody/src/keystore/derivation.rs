@@ -88,7 +88,7 @@ impl Kdf {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         match self {
             Kdf::Pbkdf2 { params, .. } => {
-                pbkdf2::pbkdf2_hmac::<Sha256>(password, &params.salt.0, params.c, key.as_mut_slice());
+                key_derivation::pbkdf2_sha256(password, &params.salt.0, params.c, key.as_mut_slice());
             }
             Kdf::Scrypt { params, .. } => {
                 scrypt::scrypt(password, &params.salt.0, &params.to_scrypt_params()?, key.as_mut_slice())
