@@ -6,60 +6,75 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::PeerIndex;
 
+/// Whether a node takes builders' blocks, and why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BuilderStance {
+    /// Its operator has set this. A node of release 0.6.0 that follows its peers looks the same.
+    Chosen(bool),
+    /// Its operator has set nothing, and it has this from its peers.
+    Followed(bool),
+}
+
+impl BuilderStance {
+    fn is_on(self) -> bool {
+        matches!(self, BuilderStance::Chosen(true) | BuilderStance::Followed(true))
+    }
+}
+
 /// This node's setting, and those that its peers have told.
 #[derive(Clone, Debug)]
 pub struct BuilderSetting {
     me: PeerIndex,
     nodes: usize,
-    follows_peers: bool,
-    /// Whether each known node takes builders' blocks, this one included. A peer's word holds while the peer is away.
-    takes_builders: BTreeMap<PeerIndex, bool>,
+    /// The stance of each known node, this one included. A peer's word holds while the peer is away.
+    stances: BTreeMap<PeerIndex, BuilderStance>,
 }
 
 impl BuilderSetting {
     /// `own` is the operator's setting. Without one, the node begins with what it has `learned` from its peers before its restart.
     pub fn new(me: PeerIndex, nodes: usize, own: Option<bool>, learned: bool) -> BuilderSetting {
-        BuilderSetting {
-            me,
-            nodes,
-            follows_peers: own.is_none(),
-            takes_builders: [(me, own.unwrap_or(learned))].into(),
-        }
+        let stance = own.map_or(BuilderStance::Followed(learned), BuilderStance::Chosen);
+        BuilderSetting { me, nodes, stances: [(me, stance)].into() }
     }
 
     /// Whether this node takes builders' blocks.
     pub fn is_on(&self) -> bool {
-        self.takes_builders[&self.me]
+        self.stances[&self.me].is_on()
     }
 
-    /// Notes whether a peer takes builders' blocks.
+    /// Notes a peer's stance.
     ///
-    /// A leader can keep the fees of a block that it passes off as a builder's. So only more than half of all nodes can switch builders
-    /// on at this node, and one peer never can. Half of all nodes switch them off again.
-    pub fn note_peer(&mut self, peer: PeerIndex, takes_builders: bool) {
+    /// A leader can keep the fees of a block that it passes off as a builder's. So only more than half of all operators can switch
+    /// builders on at this node, and one peer never can. Builders go off again once half of all nodes are peers without that choice.
+    pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;
         }
-        self.takes_builders.insert(peer, takes_builders);
-        if !self.follows_peers {
+        self.stances.insert(peer, stance);
+        if let BuilderStance::Chosen(_) = self.stances[&self.me] {
             return;
         }
-        if self.is_on() && 2 * self.nodes_with(false).len() >= self.nodes {
-            self.takes_builders.insert(self.me, false);
-        } else if 2 * self.nodes_with(true).len() > self.nodes {
-            self.takes_builders.insert(self.me, true);
+
+        // If followers counted, they would keep each other on after the last operator has removed the setting.
+        let choosing = self.stances.values().filter(|stance| **stance == BuilderStance::Chosen(true)).count();
+        let other_peers = self.stances.len() - 1 - choosing;
+        if 2 * choosing > self.nodes {
+            self.stances.insert(self.me, BuilderStance::Followed(true));
+        } else if 2 * other_peers >= self.nodes {
+            self.stances.insert(self.me, BuilderStance::Followed(false));
         }
     }
 
-    /// The nodes without builders, if they keep the others from signing builders' blocks. Empty if no node wants such blocks.
+    /// The nodes without builders, if they keep the others from signing builders' blocks. Empty if no operator wants such blocks.
     pub fn blocking_nodes(&self, threshold: usize) -> BTreeSet<PeerIndex> {
-        let refusing = self.nodes_with(false);
+        let refusing = self.nodes_without_builders();
         let leave_too_few = refusing.len() > self.nodes.saturating_sub(threshold);
-        if leave_too_few && !self.nodes_with(true).is_empty() { refusing } else { BTreeSet::new() }
+        let are_wanted = self.stances.values().any(|stance| *stance == BuilderStance::Chosen(true));
+        if leave_too_few && are_wanted { refusing } else { BTreeSet::new() }
     }
 
-    fn nodes_with(&self, setting: bool) -> BTreeSet<PeerIndex> {
-        self.takes_builders.iter().filter(|(_, told)| **told == setting).map(|(node, _)| *node).collect()
+    fn nodes_without_builders(&self) -> BTreeSet<PeerIndex> {
+        self.stances.iter().filter(|(_, stance)| !stance.is_on()).map(|(node, _)| *node).collect()
     }
 }
 
@@ -67,11 +82,13 @@ impl BuilderSetting {
 mod tests {
     use super::*;
 
-    /// Node 0, after its peers have told `+` for on, `-` for off, or `?` for nothing.
+    /// Node 0, after its peers have told `+` for on, `-` for off, `f` for following with builders, or `?` for nothing.
     fn after(own: Option<bool>, learned: bool, peers: &str) -> BuilderSetting {
         let mut setting = BuilderSetting::new(PeerIndex(0), peers.len() + 1, own, learned);
         for (peer, told) in (1..).zip(peers.chars()).filter(|(_, told)| *told != '?') {
-            setting.note_peer(PeerIndex(peer), told == '+');
+            let stance =
+                if told == 'f' { BuilderStance::Followed(true) } else { BuilderStance::Chosen(told == '+') };
+            setting.note_peer(PeerIndex(peer), stance);
         }
         setting
     }
@@ -91,6 +108,21 @@ mod tests {
             ["???", "-??", "++-", "+--"].map(|peers| after(None, true, peers).is_on()),
             [true, true, true, false]
         );
+    }
+
+    #[test]
+    fn followers_neither_switch_builders_on_nor_keep_them_on() {
+        assert!(!after(None, false, "++f").is_on());
+        assert_eq!(
+            ["++f", "+ff", "fff", "ff?"].map(|peers| after(None, true, peers).is_on()),
+            [true, false, false, false]
+        );
+    }
+
+    #[test]
+    fn a_follower_with_builders_blocks_nobody_and_is_blocked_by_nobody() {
+        assert!(after(Some(true), false, "+ff").blocking_nodes(3).is_empty());
+        assert!(after(None, false, "--f").blocking_nodes(3).is_empty());
     }
 
     #[test]

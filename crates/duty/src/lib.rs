@@ -82,7 +82,7 @@ mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
 pub use brake::{BrakeRecord, MOST_REPORTED_SLASHINGS};
-pub use builder_setting::BuilderSetting;
+pub use builder_setting::{BuilderSetting, BuilderStance};
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;

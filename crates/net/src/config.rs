@@ -142,4 +142,6 @@ pub struct NodeInfo {
     pub nickname: String,
     /// Whether blocks from builders are wanted.
     pub builder_api: bool,
+    /// Whether the node has `builder_api` from its peers, and not from its operator.
+    pub follows_on_builders: bool,
 }

@@ -338,31 +338,19 @@ pub(crate) struct Run {
     pub(crate) beacon: BeaconNodes,
     #[command(flatten)]
     pub(crate) several_beacon_nodes: beacon_nodes::SeveralBeaconNodes,
-    /// Accept blocks from builders [default: only if more than half of the cluster's nodes do].
+    /// Accept blocks from builders [default: only if more than half of the cluster's operators have set it].
     #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) builder_api: Option<bool>,
     /// The weight of a builder's bid relative to the beacon node's own block, in percent; with 0 a bid is taken only
-    /// if there is no such block [default: any bid wins; 100 from Gloas on].
-    #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT", requires = "builder_api")]
+    /// if there is no such block [default: 100; but with --builder-api, any bid wins before Gloas].
+    #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT")]
     pub(crate) builder_boost_factor: Option<u64>,
     /// Builders to ask from Gloas on, beside those of `phalanx suggest builders`. A threshold of the operators have to name the same.
     /// `http://127.0.0.1:18550#HOST` reaches the relay HOST through MEV-Boost or Commit-Boost.
-    #[arg(
-        long,
-        env = "PHALANX_BUILDER_URLS",
-        value_name = "URL",
-        value_delimiter = ',',
-        requires = "builder_api"
-    )]
+    #[arg(long, env = "PHALANX_BUILDER_URLS", value_name = "URL", value_delimiter = ',')]
     pub(crate) builder_urls: Vec<Secret<Url>>,
     /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
-    #[arg(
-        long,
-        env = "PHALANX_BUILDER_MIN_BID",
-        value_name = "GWEI",
-        default_value = "0",
-        requires = "builder_api"
-    )]
+    #[arg(long, env = "PHALANX_BUILDER_MIN_BID", value_name = "GWEI", default_value = "0")]
     pub(crate) builder_min_bid: Gwei,
     /// The graffiti of blocks, 32 bytes at most; or one for each validator, comma separated.
     #[arg(long, env = "PHALANX_GRAFFITI")]

@@ -45,6 +45,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         git_hash: "0123abc".to_owned(),
         started_at_ns: 1_600_000_000_000_000_000,
         builder_api: true,
+        follows_on_builders: false,
         nickname: "north".to_owned(),
         client: "phalanx".to_owned(),
         is_able: Some(true),

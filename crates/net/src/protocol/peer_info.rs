@@ -42,6 +42,7 @@ impl LocalPeerInfo {
             git_hash: proper_git_hash(&about.git_hash),
             started_at_ns: now_ns,
             builder_api: about.builder_api,
+            follows_on_builders: about.follows_on_builders,
             nickname: about.nickname.clone(),
             client: CLIENT.to_owned(),
             is_able: Some(false),

@@ -19,6 +19,8 @@ use super::ChainClient;
 pub(crate) struct Builders {
     /// Whether builders' blocks are switched on, by the operator or by following the peers.
     pub(crate) are_wanted: AtomicBool,
+    /// Whether the operator has left that choice to the peers.
+    pub(crate) follows_peers: bool,
     /// The weight of a bid relative to the beacon node's own payload, in percent, if the operator has chosen one.
     pub(crate) chosen_boost: Option<u64>,
     /// The least that a bid has to pay, Gwei.
@@ -45,13 +47,14 @@ impl Builders {
     }
 
     /// The weight of a bid in percent. Before Gloas bids come from relays that the operator has chosen, and by default any of
-    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the local payload.
+    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the local payload. So it has at
+    /// a node that merely follows its peers, whose operator has never asked for less.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
             return 0;
         }
-        let default = if fork < Fork::Gloas { u64::MAX } else { 100 };
+        let default = if fork < Fork::Gloas && !self.follows_peers { u64::MAX } else { 100 };
         self.chosen_boost.unwrap_or(default)
     }
 }
@@ -170,6 +173,19 @@ mod tests {
         ] {
             let builders = Builders { are_wanted: are_wanted.into(), chosen_boost, ..Builders::default() };
             assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), expected);
+        }
+    }
+
+    #[test]
+    fn a_follower_prefers_no_worse_bid_and_keeps_its_operators_factor() {
+        for (chosen_boost, expected) in [(None, 100), (Some(90), 90)] {
+            let builders = Builders {
+                are_wanted: true.into(),
+                follows_peers: true,
+                chosen_boost,
+                ..Builders::default()
+            };
+            assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), [expected; 2]);
         }
     }
 

@@ -2,20 +2,27 @@
 
 use std::sync::atomic::Ordering;
 
-use duty::Input;
+use duty::{BuilderStance, Input};
 use eth::{Epoch, Fork};
 use qbft::PeerIndex;
+use wire::charon::PeerInfo;
 
 use super::Runtime;
 
 impl Runtime {
-    pub(super) fn note_builder_setting(&mut self, peer: PeerIndex, takes_builders: bool) {
+    pub(super) fn note_builder_setting(&mut self, peer: PeerIndex, info: &PeerInfo) {
+        let stance = if info.follows_on_builders {
+            BuilderStance::Followed(info.builder_api)
+        } else {
+            BuilderStance::Chosen(info.builder_api)
+        };
         let was_on = self.parts.builder_setting.is_on();
-        self.parts.builder_setting.note_peer(peer, takes_builders);
+        self.parts.builder_setting.note_peer(peer, stance);
         let is_on = self.parts.builder_setting.is_on();
         if is_on == was_on {
             return;
         }
+
         tracing::info!(
             topic = "app",
             builder_api = is_on,
@@ -24,6 +31,7 @@ impl Runtime {
         self.parts.chain.config.builders.are_wanted.store(is_on, Ordering::Relaxed);
         self.parts.host.set_takes_builders(is_on);
         self.step(Input::TakesBuilders(is_on));
+
         let data = self.parts.data.clone();
         let chain = self.parts.chain.clone();
         self.tasks.spawn_blocking(move || {

@@ -130,7 +130,7 @@ impl Runtime {
                     doubt_ns,
                 };
                 self.step(Input::PeerClock { peer, sample });
-                self.note_builder_setting(peer, info.builder_api);
+                self.note_builder_setting(peer, &info);
                 let reads_plural_contributions = info.reads_plural_contributions();
                 self.step(Input::PeerInfo { peer, reads_plural_contributions });
             }

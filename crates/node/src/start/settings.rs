@@ -103,6 +103,7 @@ pub(super) fn client(config: &Config, membership: &Membership, chain: Option<Kno
 pub(super) fn builders(config: &Config) -> Builders {
     Builders {
         are_wanted: config.takes_builders().into(),
+        follows_peers: config.builder_api.is_none(),
         chosen_boost: config.builder_boost_factor,
         min_bid: config.builder_min_bid,
         own: config.own_builders.clone(),
@@ -152,6 +153,7 @@ pub(super) fn network(
             git_hash: config.git_hash.clone(),
             nickname: config.nickname.clone(),
             builder_api: config.takes_builders(),
+            follows_on_builders: config.builder_api.is_none(),
         },
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod path;
 mod quantity;
 mod text;
 
-pub(crate) use self::builder::{NamedBuilder, NamedBuilders};
+pub(crate) use self::builder::{NamedBuilder, NamedBuilders, builder_address_mistake};
 pub(crate) use named::{IndexOrAll, Operator, validator, validator_index, validator_key};
 pub(crate) use network::{ip_address, listen_address, service, with_scheme};
 pub(crate) use path::PathToWrite;

@@ -362,7 +362,7 @@ mod tests {
     fn the_boost_factor_is_left_to_the_fork_unless_one_is_given() {
         assert_eq!(boost(&["--builder-api"]), Some(None));
         assert_eq!(boost(&["--builder-api", "--builder-boost-factor=90"]), Some(Some(90)));
-        assert_eq!(boost(&["--builder-boost-factor=90"]), None, "it has no effect without builders");
+        assert_eq!(boost(&["--builder-boost-factor=90"]), Some(Some(90)), "the node may follow its peers");
         assert_eq!(boost(&["--builder-api", "--builder-boost-factor=-1"]), None);
     }
 
@@ -371,10 +371,7 @@ mod tests {
         let urls = |urls: &[&str]| own_builders(urls.iter().map(|url| url.parse().expect("a URL")).collect());
         let config = configured(&["--builder-api", "--builder-urls=https://a.example,http://b:18550"]);
         assert_eq!(config.expect("valid flags").own_builders.len(), 2);
-        assert!(
-            configured(&["--builder-urls=https://a.example"]).is_none(),
-            "it has no effect without builders"
-        );
+        assert!(configured(&["--builder-urls=https://a.example"]).is_some(), "the node may follow its peers");
         assert!(urls(&["https://a.example"; cluster::builders::BUILDERS_MAX]).is_ok());
         assert!(urls(&["https://a.example"; cluster::builders::BUILDERS_MAX + 1]).is_err());
     }

@@ -339,6 +339,37 @@ fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
 }
 
 #[test]
+fn limits_on_bids_hold_whatever_switches_bids_on() {
+    for switch in ["", "builder-api = false", "builder-api = true"] {
+        let text = format!("builder-min-bid = 10000000\nbuilder-boost-factor = 90\n{switch}");
+        let (_place, data_dir) = directory(&[(names::CONFIGURATION, &text)]);
+        let (settings, error) = resolved("run", &[&data_dir, "--beacon-node=http://a"]);
+        assert_eq!(error, "");
+        assert_eq!(settings.text("builder-min-bid"), Some("10000000"));
+        assert_eq!(settings.text("builder-boost-factor"), Some("90"));
+        assert!(!warns(&settings, "builder"), "{:?}", settings.warnings);
+    }
+}
+
+#[test]
+fn a_builders_address_that_a_suggestion_refuses_gets_the_same_words_as_a_setting() {
+    let with = |address: &str| resolved("run", &[&format!("--builder-urls={address}")]).0;
+    for address in [
+        "http://127.0.0.1:18550",
+        "http://127.0.0.2:18550#",
+        "http://localhost:18550",
+        "http://[::1]:18550",
+        "https://0xab@relay.example",
+        "https://relay.example#trust=1",
+        "https://a.example/https://b.example",
+    ] {
+        let refusal = crate::arguments::values::NamedBuilder::parse(address).expect_err(address);
+        assert!(warns(&with(address), &refusal), "{address}");
+    }
+    assert!(!warns(&with("http://127.0.0.1:18550#relay.example,https://b.example"), "builder"));
+}
+
+#[test]
 fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
     let text = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\nlock-file = \".charon/cluster-lock.json\"\n\
                 private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\
@@ -352,7 +383,7 @@ fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
             Some(place.path().join(names::KEYSTORES)),
             "{command} {word}"
         );
-        assert!(["builder-apy", "record-minutes", "builder-min-bid"].iter().all(|key| warns(&settings, key)));
+        assert!(["builder-apy", "record-minutes"].iter().all(|key| warns(&settings, key)));
     }
     let lock = format!("--lock-file={}", place.path().join(names::LOCK).display());
     assert!(

@@ -50,11 +50,10 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
     ("execution-client-rpc-endpoint", "wallets sign afterwards, see phalanx cluster sign"),
 ];
 
-/// Settings of a node, each with the one that it needs.
-const NEEDS: [(&str, &str); 7] = [
-    ("builder-boost-factor", "builder-api"),
+/// Settings of a node, each with the one that it needs. The limits on bids need none, because the peers or the cluster's list can
+/// switch bids on.
+const NEEDS: [(&str, &str); 5] = [
     ("builder-urls", "builder-api"),
-    ("builder-min-bid", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
     ("web3signer-ca-file", "web3signer-url"),
     ("web3signer-cert-file", "web3signer-url"),
@@ -118,7 +117,11 @@ impl Settings {
             self.warnings.append(&mut self.unless_like_up);
         }
         for (name, needed) in NEEDS {
-            let is_on = self.get(needed).is_some_and(|setting| switch(&setting.value) != Some(false));
+            let is_on = match self.get(needed) {
+                Some(setting) => switch(&setting.value) != Some(false),
+                // Without this setting, the node follows its peers.
+                None => needed == "builder-api",
+            };
             if is_on || !self.describes_node() {
                 continue;
             }

@@ -14,7 +14,9 @@ use url::Url;
 use super::rules::Rule;
 use super::{Origin, Setting, Settings, in_short, wrong_usage};
 use crate::arguments::Secret;
-use crate::arguments::values::{GAS_LIMITS, Gas, Gwei, PathToWrite, WholeEth, bare, path, with_scheme};
+use crate::arguments::values::{
+    GAS_LIMITS, Gas, Gwei, PathToWrite, WholeEth, bare, builder_address_mistake, path, with_scheme,
+};
 
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
@@ -237,6 +239,11 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
     if is_service(flag) {
         if bare(text).contains(char::is_whitespace) {
             return Some(format!("{setting} has an address with a space in it"));
+        }
+        if setting.name == "builder-urls" {
+            let mut addresses = parsed.try_get_many::<Secret<Url>>("value").ok()??;
+            let mistake = addresses.find_map(|address| builder_address_mistake(&address.0))?;
+            return Some(format!("{setting} has an address that may get no bids: {mistake}"));
         }
         return None;
     }

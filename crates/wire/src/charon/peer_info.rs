@@ -22,6 +22,8 @@ pub struct PeerInfo {
     pub started_at_ns: i64,
     /// Whether it wants blocks from builders.
     pub builder_api: bool,
+    /// Whether it has `builder_api` from its peers, and not from its operator. Release 0.6.0 never says so.
+    pub follows_on_builders: bool,
     /// Its operator's name for it.
     pub nickname: String,
     /// The program; empty means Charon.
@@ -57,7 +59,9 @@ impl PeerInfo {
             sent_at: Some(timestamp(self.sent_at_ns)),
             git_hash: self.git_hash.clone(),
             started_at: Some(timestamp(self.started_at_ns)),
-            builder_api_enabled: self.builder_api,
+            // Release 0.6.0 counts this field as an operator's choice.
+            builder_api_enabled: self.builder_api && !self.follows_on_builders,
+            followed_builder_api: if self.follows_on_builders { Some(self.builder_api) } else { None },
             nickname: self.nickname.clone(),
             client: self.client.clone(),
             is_able: self.is_able,
@@ -89,7 +93,8 @@ impl PeerInfo {
             sent_at_ns: nanoseconds(info.sent_at, "sent_at")?,
             git_hash,
             started_at_ns: nanoseconds(info.started_at, "started_at")?,
-            builder_api: info.builder_api_enabled,
+            builder_api: info.followed_builder_api.unwrap_or(info.builder_api_enabled),
+            follows_on_builders: info.followed_builder_api.is_some(),
             nickname: shortened(&info.nickname),
             client: shortened(&info.client),
             is_able: info.is_able,
@@ -188,6 +193,7 @@ mod tests {
             git_hash: "0123abc".to_owned(),
             started_at_ns: -1,
             builder_api: true,
+            follows_on_builders: false,
             nickname: "north".to_owned(),
             client: "phalanx".to_owned(),
             is_able: None,
@@ -260,6 +266,16 @@ mod tests {
         let told = PeerInfo { last_fork_epoch: Some(0), ..info() };
         assert_eq!(told.encode(), [&info().encode()[..], b"\xe0\x3e\x00"].concat());
         assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+    }
+
+    #[test]
+    fn older_programs_read_a_follower_as_a_node_without_builders() {
+        let without_builders = PeerInfo { builder_api: false, ..info() }.encode();
+        for (builder_api, field) in [(false, [0x80, 0x3f, 0]), (true, [0x80, 0x3f, 1])] {
+            let told = PeerInfo { builder_api, follows_on_builders: true, ..info() };
+            assert_eq!(told.encode(), [&without_builders[..], &field].concat());
+            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        }
     }
 
     #[test]

@@ -60,6 +60,9 @@ pub(crate) struct PeerInformation {
     /// Which of the node's parties are not known to be ready for Gloas, as bits.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
+    /// Whether the node takes builders' blocks, if its operator has made no choice. Field 6 is then false.
+    #[prost(bool, optional, tag = "1008")]
+    pub(crate) followed_builder_api: Option<bool>,
 }
 
 /// The slot and the type of a duty.

@@ -1,12 +1,15 @@
 //! A builder of the cluster's list, as an operator writes it: `URL[,key=KEY]…[,trust=ETH]`.
 
 use cluster::builders::Builder;
+use url::{Host, Url};
 
 use super::network::service;
 use super::quantity::Eth;
 use super::text::bare;
 
 const FORM: &str = "write a builder as https://HOST, https://HOST,key=0x… or https://HOST,key=0x…,trust=0.5";
+
+const SEVERAL_ADDRESSES: &str = "this looks like several addresses. Put spaces between builders";
 
 /// A builder that a cluster can list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,26 +49,15 @@ impl NamedBuilder {
     pub(crate) fn parse(text: &str) -> Result<NamedBuilder, String> {
         let mut parts = bare(text).split(',').map(str::trim);
         let address = parts.next().unwrap_or_default();
-        if address.split('#').next().is_some_and(|before_data| before_data.matches("://").count() > 1)
-            || address.contains(";http")
-        {
-            return Err(format!("{FORM}. Put spaces between builders"));
+        // Several addresses often make no valid URL.
+        if has_several_addresses(address) {
+            return Err(SEVERAL_ADDRESSES.to_owned());
         }
         let url = service(address).map_err(|_| FORM)?;
-        if url.username().starts_with("0x") {
-            return Err("leave out the key before the @. It identifies a relay to MEV-Boost, and may not be the key that signs bids from \
-                        Gloas on. Ask the builder for that key, and add it as ,key=0x…"
-                .to_owned());
+        if let Some(mistake) = builder_address_mistake(&url) {
+            return Err(mistake.to_owned());
         }
-        if url.fragment().is_some_and(|data| data.contains('=')) {
-            return Err(format!("{FORM}. Put a comma before key and trust"));
-        }
-        if url.fragment().is_none() && matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]")) {
-            return Err(
-                "a sidecar needs the relay's host name after #, as in http://127.0.0.1:18550#relay.example"
-                    .to_owned(),
-            );
-        }
+
         let mut builder = store::builders::from_url(&url)?;
         let mut trust = None;
         for part in parts {
@@ -93,6 +85,43 @@ impl NamedBuilder {
         let keys: String = keys.iter().map(|key| format!(",key={key}")).collect();
         format!("{url}#{}{keys},trust={trusted_gwei}gwei", const_hex::encode_prefixed(data))
     }
+}
+
+/// Why a builder's address is most likely a mistake. A suggestion is refused for it. A setting only gets a warning, so that its node starts.
+pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
+    if has_several_addresses(url.as_str()) {
+        return Some(SEVERAL_ADDRESSES);
+    }
+    if url.username().starts_with("0x") {
+        return Some(
+            "leave out the key before the @. It identifies a relay to MEV-Boost, and may not be the key that signs bids from Gloas on. \
+             Ask the builder for that key, and add it as ,key=0x… in `phalanx suggest builders`",
+        );
+    }
+
+    let data = url.fragment().unwrap_or_default();
+    if data.contains('=') {
+        return Some(
+            "only the relay's host name belongs after #. Put a comma before key and trust in `phalanx suggest builders`",
+        );
+    }
+
+    let is_local = match url.host()? {
+        Host::Domain(name) => name == "localhost",
+        Host::Ipv4(address) => address.is_loopback(),
+        Host::Ipv6(address) => address.is_loopback(),
+    };
+    if is_local && data.is_empty() {
+        return Some(
+            "a sidecar needs the relay's host name after #, as in http://127.0.0.1:18550#relay.example",
+        );
+    }
+    None
+}
+
+fn has_several_addresses(text: &str) -> bool {
+    let before_data = text.split('#').next().unwrap_or_default();
+    before_data.matches("://").count() > 1 || text.contains(";http")
 }
 
 #[cfg(test)]
