@@ -1,5 +1,6 @@
 //! The changes that operators have suggested for one cluster lock. This module also has the rules for approving and applying a change.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use qbft::PeerIndex;
 use crate::content::Content;
 use crate::end::{Ends, reports_needed};
 use crate::entry::{Entry, State};
+use crate::in_effect::InEffect;
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::refusal::Refusal;
 use crate::statement::{Body, Id, Kind, Statement, Suggestion};
@@ -343,6 +345,47 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
 
+    /// Returns the suggestions that are still under way, but can no longer take effect. Pass each to [`Board::note_overtaken`].
+    ///
+    /// `in_effect` is called only if a suggestion is under way.
+    pub fn overtaken(&self, in_effect: impl FnOnce() -> InEffect, now: u64) -> Vec<Id> {
+        let in_effect = LazyCell::new(in_effect);
+        let has_new_lock = self.has_new_lock(now);
+
+        let mut overtaken = Vec::new();
+        for entry in self.entries.values() {
+            let state = entry.state(now);
+            let is_under_way = matches!(state, State::Open | State::Agreed) || should_combine(entry, now);
+            if !is_under_way || self.is_in_ceremony_of(entry) {
+                continue;
+            }
+
+            let is_overtaken = if entry.content().publishes_exits() {
+                // Complete exits are probably the reason why the validators leave. A new lock does not stop an exit.
+                !should_combine(entry, now) && in_effect.overtakes(entry.content(), &self.lock)
+            } else if has_new_lock && state == State::Open && !should_combine(entry, now) {
+                // Nobody can approve it any more.
+                true
+            } else {
+                in_effect.overtakes(entry.content(), &self.lock)
+            };
+            if is_overtaken {
+                overtaken.push(entry.id);
+            }
+        }
+        overtaken
+    }
+
+    /// Closes a suggestion that can no longer take effect.
+    pub fn note_overtaken(&mut self, id: Id) {
+        self.entries.entry(id).and_modify(|entry| entry.is_overtaken = true);
+    }
+
+    /// Whether a ceremony has made this lock's successor.
+    fn has_new_lock(&self, now: u64) -> bool {
+        self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
+    }
+
     /// Records that this node has begun the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
     /// the new lock.
     ///
@@ -362,12 +405,8 @@ impl Board {
     /// the cluster.
     pub fn actions(&self, now: u64) -> Vec<Action> {
         let mut actions = Vec::new();
-        let has_new_lock = self
-            .entries
-            .values()
-            .any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done);
         // Begin no ceremony while one is running, or after the lock has been replaced.
-        let mut may_begin_ceremony = self.ceremony.is_none() && !has_new_lock;
+        let mut may_begin_ceremony = self.ceremony.is_none() && !self.has_new_lock(now);
         for entry in self.entries() {
             let id = entry.id;
             if entry.content().changes_lock() {
@@ -462,6 +501,7 @@ impl Board {
             reports_needed: reports_needed(self.nodes.len()),
             has_consent: false,
             is_finished: false,
+            is_overtaken: false,
             is_void: self.void.contains(&id),
         })
     }
@@ -471,7 +511,7 @@ impl Board {
 fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();
-    if makes_exit_files || entry.state(now) == State::Done {
+    if makes_exit_files || entry.is_overtaken || entry.state(now) == State::Done {
         return false;
     }
     // An operator cannot take back signatures after sending them. So combine the signatures once they reach the threshold, even if an

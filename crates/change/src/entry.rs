@@ -25,6 +25,8 @@ pub enum State {
     Failed,
     /// The suggestion has expired.
     Expired,
+    /// Another change has taken effect, and so this one cannot.
+    Overtaken,
 }
 
 /// A suggestion with all statements about it.
@@ -45,6 +47,8 @@ pub struct Entry {
     pub(crate) has_consent: bool,
     /// Whether this node has carried out the change.
     pub(crate) is_finished: bool,
+    /// Whether this node has found that the change can no longer take effect.
+    pub(crate) is_overtaken: bool,
     /// Whether this node's operator has confirmed that the cluster abandoned the change. The change then counts as failed, even if other
     /// operators report that they have its new lock.
     pub(crate) is_void: bool,
@@ -85,6 +89,11 @@ impl Entry {
     /// Whether this node's operator approved the suggestion on this machine.
     pub fn has_consent(&self) -> bool {
         self.has_consent
+    }
+
+    /// Whether this node has found that the change can no longer take effect.
+    pub fn is_overtaken(&self) -> bool {
+        self.is_overtaken
     }
 
     /// Returns the partial signatures that operators have released, without verifying them.
@@ -128,6 +137,9 @@ impl Entry {
         // `against()` returns each operator who declined, or whose node failed to carry out the change.
         if is_blocked_by(self.against()) {
             return State::Failed;
+        }
+        if self.is_overtaken {
+            return State::Overtaken;
         }
         if now >= self.suggestion.expires {
             return State::Expired;

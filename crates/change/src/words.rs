@@ -49,6 +49,9 @@ impl Entry {
             // A ceremony that fails may leave a last epoch in the ledgers.
             State::Failed if self.content().changes_lock() => "failed".to_owned(),
             State::Failed => "failed, and nothing has changed".to_owned(),
+            State::Overtaken => {
+                "overtaken by another change; suggest it again if you still want it".to_owned()
+            }
             State::Expired => "expired".to_owned(),
         }
     }

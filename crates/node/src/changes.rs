@@ -168,9 +168,7 @@ impl Changes<'_> {
         // `sweep` deletes old suggestions, but these show who has received signed exits. So record those recipients first.
         self.record_exits();
         self.stored.sweep(now);
-        for id in self.combining.take_finished() {
-            self.stored.finish(id)?;
-        }
+        self.close_suggestions(now)?;
         self.follow_ceremony(now)?;
         for action in self.stored.board.actions(now) {
             self.start(action, now)?;
@@ -178,6 +176,22 @@ impl Changes<'_> {
         // The actions may have released signatures of further exits.
         self.record_exits();
         self.delete_consents_of_closed_suggestions(now);
+        Ok(())
+    }
+
+    /// Closes the suggestions that have taken effect, and those that no longer can.
+    fn close_suggestions(&mut self, now: u64) -> Result<(), store::Error> {
+        // A job also ends if later registrations are in effect. So the look at those has to follow the job's end.
+        let combined = self.combining.take_finished();
+        for id in self.stored.board.overtaken(|| self.recovery.context.in_effect(), now) {
+            self.stored.close_overtaken(id)?;
+        }
+
+        for id in combined {
+            if self.stored.board.entry(id).is_some_and(|entry| !entry.is_overtaken()) {
+                self.stored.finish(id)?;
+            }
+        }
         Ok(())
     }
 
@@ -255,6 +269,10 @@ impl Changes<'_> {
         // A list of builders has no signatures to combine, so it takes effect at once.
         if let Content::Builders(list) = entry.content() {
             builders::adopt(&self.recovery.context, list)?;
+            // A later list may have been adopted in this very round.
+            if *list != self.recovery.context.chain.config.builders.list() {
+                return self.stored.close_overtaken(id);
+            }
             return self.stored.finish(id);
         }
         self.combining.start(entry);

@@ -24,6 +24,9 @@ const CONSENT: &str = "consent.json";
 /// The name suffix of a marker file. The marker shows that this node has carried out a suggestion.
 const DONE: &str = "done.json";
 
+/// The name suffix of the marker of a suggestion that can no longer take effect. Release 0.6.0 passes it over as a damaged statement.
+const OVERTAKEN: &str = "overtaken.json";
+
 /// A board of suggestions, together with the files that store it.
 pub struct StoredBoard {
     /// The board. Every statement that its methods return must be passed to [`StoredBoard::store`].
@@ -83,7 +86,7 @@ impl StoredBoard {
         let mut statements = Vec::new();
         let mut read_result = Ok(());
         for name in file_names {
-            let is_marker = name.ends_with(CONSENT) || name.ends_with(DONE);
+            let is_marker = [CONSENT, DONE, OVERTAKEN].iter().any(|ending| name.ends_with(ending));
             if is_marker {
                 continue;
             }
@@ -108,7 +111,7 @@ impl StoredBoard {
     }
 
     /// Loads the marker files in `file_names` into the board. Each marker means either that the operator has approved a suggestion, or that
-    /// the node has carried one out.
+    /// the node has carried one out or closed it.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
@@ -120,6 +123,7 @@ impl StoredBoard {
             match ending {
                 CONSENT => self.board.note_consent(id),
                 DONE => self.board.finish(id),
+                OVERTAKEN => self.board.note_overtaken(id),
                 _ => continue,
             }
             self.handled_files.insert(name.clone());
@@ -233,6 +237,15 @@ impl StoredBoard {
     pub fn finish(&mut self, id: Id) -> Result<(), Error> {
         self.board.finish(id);
         self.write(id, DONE, b"{}")
+    }
+
+    /// Closes a suggestion that can no longer take effect.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn close_overtaken(&mut self, id: Id) -> Result<(), Error> {
+        self.board.note_overtaken(id);
+        self.write(id, OVERTAKEN, b"{}")
     }
 
     /// Deletes the files of suggestions that are not on the board and will not return to it. The caller must hold the [`Claim`].

@@ -5,5 +5,6 @@ mod bad_input;
 mod bounds;
 mod ends;
 mod formats;
+mod overtaken;
 mod parcels;
 mod scene;

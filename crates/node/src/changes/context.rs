@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
 use custody::CustodyHandle;
+use diagnosis::validator_status::Stage;
 use eth::{Epoch, Spec};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
@@ -70,6 +71,24 @@ impl Context {
 
     pub(super) fn epoch(&self) -> Epoch {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0))
+    }
+
+    /// Returns what holds now of the things that suggestions change.
+    pub(super) fn in_effect(&self) -> change::InEffect {
+        let mut registrations = store::fees::in_lock(&self.lock);
+        for (key, registration) in &mut registrations {
+            if let Some(changed) = self.registrations.changed_of(key) {
+                *registration = changed.message;
+            }
+        }
+
+        let validators = self.status.read(|state| Arc::clone(&state.validators));
+        let leaving = validators.iter().filter(|validator| validator.stage > Stage::Active);
+        change::InEffect {
+            registrations,
+            builders: self.chain.config.builders.list(),
+            leaving: leaving.map(|validator| validator.key).collect(),
+        }
     }
 
     /// Returns the keystores in a directory, with the node's passphrase.

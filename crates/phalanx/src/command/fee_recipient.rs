@@ -37,6 +37,15 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Each validator's latest valid registration, by the node's files.
+pub(in crate::command) fn registrations_in_effect(
+    node: &NodeFiles,
+    lock: &cluster::Lock,
+) -> anyhow::Result<BTreeMap<cluster::GroupKey, ValidatorRegistration>> {
+    let keys = cluster_files::key_table(lock, &node.lock_file)?;
+    Ok(Holding::read(lock, &keys, node.overrides())?.registrations)
+}
+
 /// Longest file that is read. It has room for 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use change::{Action, Board, Content, Id, Kind, Refusal, State, Statement};
+use change::{Action, Board, Content, Id, InEffect, Kind, Refusal, State, Statement};
 use cluster::{Lock, NodeKey};
 use qbft::PeerIndex;
 
@@ -32,6 +32,7 @@ struct Disk {
     statements: Vec<(Id, Statement)>,
     consents: BTreeSet<Id>,
     finished: BTreeSet<Id>,
+    overtaken: BTreeSet<Id>,
     /// The suggestion whose ceremony has begun, and whether the node has signed its lock.
     ceremony: Option<(Id, bool)>,
 }
@@ -74,6 +75,7 @@ impl Node {
             .retain(|(_, statement)| self.board.take(statement.clone(), self.now) == Ok(true));
         self.disk.consents.iter().for_each(|id| self.board.note_consent(*id));
         self.disk.finished.iter().for_each(|id| self.board.finish(*id));
+        self.disk.overtaken.iter().for_each(|id| self.board.note_overtaken(*id));
     }
 
     /// Starts on a new machine. A backup has no suggestions.
@@ -153,6 +155,12 @@ impl Node {
     /// Does what is due, and returns that.
     pub(super) fn act(&mut self, checker: &mut Checker) -> Vec<Action> {
         self.sweep();
+        // These worlds have no fees and no chain, so only a new lock overtakes a suggestion.
+        for id in self.board.overtaken(InEffect::default, self.now) {
+            self.disk.overtaken.insert(id);
+            self.board.note_overtaken(id);
+        }
+
         let asked_at = if self.flaw == Some(Flaw::ActsLate) { self.now - 86_400 } else { self.now };
         let actions = self.board.actions(asked_at);
         for action in &actions {
@@ -175,6 +183,7 @@ impl Node {
         self.disk.statements.retain(|(id, _)| is_kept(id));
         self.disk.consents.retain(is_kept);
         self.disk.finished.retain(is_kept);
+        self.disk.overtaken.retain(is_kept);
     }
 
     fn start(&mut self, action: Action, asked_at: u64, checker: &mut Checker) {

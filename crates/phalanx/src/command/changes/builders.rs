@@ -21,10 +21,6 @@ pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> Builder
 
 /// Describes the change from the `present` list to the `new` one.
 pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result<Review> {
-    ensure!(
-        new >= present,
-        "the cluster has agreed on a later list of builders, so this one would change nothing: decline it"
-    );
     require_one_trust_for_each_key(new)?;
     let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
     for former in &present.builders {
@@ -134,6 +130,5 @@ mod tests {
         assert!(
             matches!(&warnings[..], [only] if only.contains("key of b") && only.contains("up to 0.5 ETH in EACH BLOCK"))
         );
-        assert!(review(&new, &present).is_err(), "an earlier list");
     }
 }

@@ -69,6 +69,7 @@ fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry, number: Option<&
         State::Withdrawn => "withdrawn",
         State::Declined => "declined",
         State::Failed => "failed",
+        State::Overtaken => "overtaken",
         State::Expired => "expired",
     };
     json!({

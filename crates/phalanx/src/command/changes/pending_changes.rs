@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use change::{Board, Content, Entry, State};
+use change::{Board, Content, Entry, InEffect, State};
 use cluster::{Lock, NodeKey, OperatorName};
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
@@ -14,6 +14,7 @@ use tokio::runtime::Runtime;
 
 use crate::arguments::values::Operator;
 use crate::arguments::{Chosen, NodeFiles, RunningNode, SuggestFlags};
+use crate::command::fee_recipient::registrations_in_effect;
 use crate::environment::runtime;
 use crate::terminal;
 
@@ -32,6 +33,21 @@ const DIGITS: (usize, usize) = (4, 8);
 const NOT_RUNNING: &str =
     "This operator's node does not run, so it neither gets nor passes on suggestions and answers: start it";
 
+/// What holds by the node's files. Only the running node knows which validators leave.
+fn in_effect(node: &NodeFiles, board: &Board) -> InEffect {
+    let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
+
+    // Verifying the registrations takes seconds in a large cluster. A damaged file is reported by the command that would sign.
+    let mut entries = board.entries().into_iter();
+    if entries.any(|entry| {
+        matches!(entry.content(), Content::Fees { .. })
+            && matches!(entry.state(unix_now()), State::Open | State::Agreed)
+    }) {
+        in_effect.registrations = registrations_in_effect(node, board.lock()).unwrap_or_default();
+    }
+    in_effect
+}
+
 /// A node with its suggestions.
 pub(super) struct PendingChanges<'a> {
     pub(super) node: &'a NodeFiles,
@@ -47,7 +63,12 @@ impl<'a> PendingChanges<'a> {
         let lock = Arc::new(node.lock()?);
         let key = cluster_files::load_key(&node.private_key_file)?;
         ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
-        let stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
+
+        let mut stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
+        // The node closes these too, but it may be stopped, or a second behind.
+        for id in stored.board.overtaken(|| in_effect(node, &stored.board), unix_now()) {
+            stored.board.note_overtaken(id);
+        }
         Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, operators: OnceLock::new() })
     }
 

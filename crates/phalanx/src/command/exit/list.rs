@@ -28,6 +28,7 @@ struct Row {
     status: Option<ValidatorStatus>,
     stage: Stage,
     partial_exits: Vec<Signer>,
+    approvals: Vec<Approval>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
     /// Who has got signatures of its exit, at any time.
@@ -43,9 +44,14 @@ struct Row {
 struct Signer {
     share_index: u8,
     epoch: Epoch,
-    /// The suggestion that the operator has signed. Its signatures add up only with each other.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    suggestion: Option<String>,
+}
+
+/// An operator's approval of a suggested exit. Approvals add up only with those of the same suggestion.
+#[derive(Serialize)]
+struct Approval {
+    share_index: u8,
+    epoch: Epoch,
+    suggestion: String,
 }
 
 /// Lists the cluster's validators, and who has signed their exits.
@@ -92,7 +98,8 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
             index: summary.index,
             status: facts.validators.get(&summary.key).map(|known| known.status),
             stage: summary.stage,
-            partial_exits: signers(&exit, suggested.as_ref()),
+            partial_exits: signers(&exit),
+            approvals: suggested.as_ref().map(approvals).unwrap_or_default(),
             outcome: exit.outcome,
             holders: record.holders_of(&summary.key).iter().map(|holder| holder.name(&lock)).collect(),
             exit,
@@ -120,17 +127,16 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn signers(exit: &OpenExit, suggested: Option<&SuggestedExit>) -> Vec<Signer> {
+fn signers(exit: &OpenExit) -> Vec<Signer> {
     let mut signers = Vec::new();
     for (&epoch, shares) in &exit.signers {
-        signers.extend(shares.iter().map(|&share_index| Signer { share_index, epoch, suggestion: None }));
-    }
-    if let Some(SuggestedExit { id, epoch, shares }) = suggested {
-        for &share_index in shares {
-            signers.push(Signer { share_index, epoch: *epoch, suggestion: Some(id.hex()) });
-        }
+        signers.extend(shares.iter().map(|&share_index| Signer { share_index, epoch }));
     }
     signers
+}
+
+fn approvals(SuggestedExit { id, epoch, shares }: &SuggestedExit) -> Vec<Approval> {
+    shares.iter().map(|&share_index| Approval { share_index, epoch: *epoch, suggestion: id.hex() }).collect()
 }
 
 fn table(rows: &[Row], threshold: u64) -> String {

@@ -48,6 +48,32 @@ fn a_repeated_command_approves_again_what_a_restored_node_has_got_back_from_its_
 }
 
 #[test]
+fn an_overtaken_suggestion_cannot_be_approved_and_its_repetition_is_a_new_one() {
+    let scene = Scene::new();
+    let words = "builders https://relay.example";
+    let (id, _) = scene.suggest(0, words);
+    for node in [0, 1] {
+        let later_list = format!(r#"{{"timestamp":{},"builders":[]}}"#, unix_now() + 1);
+        fs::write(scene.node(node).join("builders.json"), later_list).expect("written");
+    }
+
+    assert_eq!(scene.listed(1)[0]["state"], "overtaken");
+    scene.at(1, &format!("approve {id} --yes")).refused(&["overtaken by another change"]);
+    scene.at(0, &format!("suggest {words} --yes")).well();
+    assert_eq!(scene.listed(0).iter().filter(|change| change["state"] == "open").count(), 1);
+}
+
+#[test]
+fn the_nodes_marker_closes_a_suggestion() {
+    let scene = Scene::new();
+    scene.suggest(0, &format!("exit --all {}", scene.beacon()));
+    let mut locks = fs::read_dir(scene.node(0).join(store::names::CHANGES)).expect("it is there").flatten();
+    let marker = format!("{}.overtaken.json", scene.listed(0)[0]["id"].as_str().expect("a hash"));
+    fs::write(locks.next().expect("one lock").path().join(marker), "{}").expect("written");
+    assert_eq!(scene.listed(0)[0]["state"], "overtaken");
+}
+
+#[test]
 fn a_fleet_skips_only_the_clusters_that_have_agreed_on_these_builders() {
     let scene = Scene::new();
     fs::write(scene.cluster.join("fleet.toml"), "").expect("written");
@@ -87,8 +113,9 @@ fn the_list_of_exits_names_who_has_approved_a_suggested_one() {
     assert_has(&scene.at(2, &list).well().stdout, &["0,2 (2 of 3)", &format!("`phalanx approve {id}`")]);
     let rows: Value =
         serde_json::from_str(&scene.at(2, &format!("{list} --json")).well().stdout).expect("JSON");
-    assert_eq!(rows[0]["partial_exits"][1]["share_index"], 3);
-    assert_eq!(rows[0]["partial_exits"][1]["suggestion"], scene.listed(2)[0]["id"]);
+    assert_eq!(rows[0]["partial_exits"], serde_json::json!([]));
+    assert_eq!(rows[0]["approvals"][1]["share_index"], 3);
+    assert_eq!(rows[0]["approvals"][1]["suggestion"], scene.listed(2)[0]["id"]);
     scene.at(0, &format!("retract {id} --yes")).well();
     assert!(!scene.at(0, &list).well().stdout.contains("of 3)"));
 }

@@ -42,7 +42,12 @@ fn may_always_differ(file: &str, approved: &[String]) -> bool {
     let is_draft = store::directory::drafted(name).is_some();
     let is_about_suggestion =
         file.starts_with(names::CHANGES) && approved.iter().any(|id| name.starts_with(id));
-    is_draft || is_about_suggestion || WRITTEN_ANYWAY.iter().any(|beginning| file.starts_with(beginning))
+    // The end of the test checks which suggestions get this marker.
+    let is_marker = name.ends_with(".overtaken.json");
+    is_draft
+        || is_marker
+        || is_about_suggestion
+        || WRITTEN_ANYWAY.iter().any(|beginning| file.starts_with(beginning))
 }
 
 #[test]
@@ -107,6 +112,12 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
         assert_eq!(paid, [(named, NEW.parse().expect("an address"))]);
         let builders = store::builders::read(&DataDirectory::at(&scene.node(node))).builders;
         assert_eq!(builders, builder_list("https://new.example", 0).builders);
+
+        // The new list closes the suggestion of an earlier list, and no other.
+        let stored = scene.board(node);
+        let mut overtaken = Vec::from_iter(stored.board.entries());
+        overtaken.retain(|entry| entry.is_overtaken());
+        assert!(matches!(overtaken[..], [entry] if matches!(entry.content(), Content::Builders(_))));
     }
     let published = || published_exits.lock().expect("the mock does not panic").clone();
     wait_until(|| !published().is_empty());
