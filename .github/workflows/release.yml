@@ -138,12 +138,14 @@ jobs:
           printf '\n%s\n' "The image for amd64 and arm64 is \`$image@$digest\`." >>notes.md
           printf '%s\n' "name=${image%:*}" "digest=$digest" >>"$GITHUB_OUTPUT"
       - name: Sign the provenance of the image
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ steps.image.outputs.name }}
           subject-digest: ${{ steps.image.outputs.digest }}
           push-to-registry: true
       - name: Sign the provenance of the files
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-path: phalanx*

@@ -236,6 +236,11 @@ impl Problem {
         }
     }
 
+    /// Whether some beacon node answers like this, in whatever words, to a submission that it has already. Only the chain can tell.
+    pub(crate) fn may_be_repetition(&self) -> bool {
+        matches!(self, Problem::Status { code: 400 | 409 | 500, .. } | Problem::NotImported(_))
+    }
+
     /// Whether the endpoint is unhealthy, so that others should be asked first for a while. A 4xx status concerns the
     /// request, not the endpoint.
     pub(crate) fn is_endpoints_fault(&self) -> bool {
@@ -271,7 +276,10 @@ impl Problem {
                 "wait until it has its genesis state, and check that the URL is a beacon node's"
             }
             Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => match code {
-                401 | 403 => "check the credentials in its URL or headers",
+                401 => "check the credentials in its URL or headers",
+                403 => {
+                    "check the credentials in its URL or headers, and that it allows this host name (Teku: --rest-api-host-allowlist)"
+                }
                 300..=399 => "configure the URL it redirects to",
                 413 => "raise the limit on the size of requests at its proxy (nginx: client_max_body_size)",
                 429 => "raise its rate limit",

@@ -88,7 +88,7 @@ pub async fn submit_exit_to_node(
     exit: &SignedVoluntaryExit,
 ) -> Result<(), Error> {
     // The node has checked its chain itself.
-    Ok(client_of(node, lock, None)?.submit_exit(exit).await?)
+    Ok(client_of(node, lock, None)?.post_exit(exit).await?)
 }
 
 /// A client of these endpoints. It refuses servers on another network than the lock's, or with other constants than the

@@ -57,8 +57,8 @@ impl Client {
     /// Requests a block of Gloas or later, with the payload if the beacon node builds it itself. The first arguments are those
     /// of [`Client::produce_block`]; the last says which payloads it may take from builders.
     ///
-    /// Newer beacon nodes take a POST with that in its body. Older ones take a GET, and know no builders to ask. A beacon
-    /// node that refuses the entry of a builder is asked again without any, so that the slot still gets a block.
+    /// Newer beacon nodes take a POST with that in its body. Older ones take a GET, and know no builders to ask. So only a
+    /// request without builders is repeated as a GET. It is the caller who decides to do without them.
     ///
     /// # Errors
     /// When no endpoint produces a block of this slot.
@@ -72,29 +72,10 @@ impl Client {
     ) -> Result<ProducedBlock, Error> {
         let query = query(randao_reveal, graffiti);
         let path = format!("/eth/v4/validator/blocks/{slot}?{query}&include_payload=true");
-        let post = |builders: &BuilderConfig| {
-            let call = Call::ask_json(
-                &self.inner.config,
-                "proposal",
-                path.clone(),
-                json_body(builders),
-                Limits::BLOCK,
-            );
-            self.request_block(preset, slot, call.with_fork(Fork::Gloas), read::fork)
-        };
-        let mut produced = post(builders).await;
-        if let Err(error) = &produced
-            && error.has_refusal()
-            && !builders.builders.is_empty()
-        {
-            tracing::warn!(
-                topic = "fetcher", %slot, %error,
-                "the beacon node refuses a request for a block that names builders; asking again without them"
-            );
-            produced = post(&BuilderConfig { builders: Default::default(), ..*builders }).await;
-        }
-        match produced {
-            Err(error) if error.has_refusal() => {
+        let post =
+            Call::ask_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
+        match self.request_block(preset, slot, post.with_fork(Fork::Gloas), read::fork).await {
+            Err(error) if error.has_refusal() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
                 self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), read::fork).await
             }

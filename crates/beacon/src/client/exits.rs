@@ -1,29 +1,64 @@
 //! Submits voluntary exits.
 
-use eth::SignedVoluntaryExit;
+use eth::{SignedVoluntaryExit, ValidatorIndex};
 
-use super::Client;
-use super::call::{Call, json_body};
-use crate::api::{MediaType, is_already_exited};
+use super::call::{Call, Limits, json_body};
+use super::{Client, read};
+use crate::api::{MediaType, ValidatorStatus, is_already_exited};
 use crate::error::{EndpointFailure, Error, Problem};
 
+const POOL: &str = "/eth/v1/beacon/pool/voluntary_exits";
+
 impl Client {
-    /// Submits an exit to all endpoints. If the validator is already exiting, this counts as success.
+    /// Submits an exit to all endpoints. If the validator is already exiting, or an exit of it waits for a block, this counts as success.
     ///
     /// # Errors
     /// When no endpoint accepts it.
     pub async fn submit_exit(&self, exit: &SignedVoluntaryExit) -> Result<(), Error> {
-        let path = "/eth/v1/beacon/pool/voluntary_exits";
-        let config = &self.inner.config;
-        let body = json_body(exit);
-        let call = Call::submit(config, "submit_voluntary_exit", path, MediaType::Json, body);
-        match self.submit_to_all(call).await {
-            Err(Error::Failed { failures, .. }) if failures.iter().any(has_exited) => Ok(()),
-            result => result,
+        let result = self.post_exit(exit).await;
+        let Err(Error::Failed { failures, .. }) = &result else { return result };
+
+        // Known words only save the questions to the chain.
+        if failures.iter().any(says_exited) {
+            return Ok(());
         }
+
+        // The pool is asked first, because an exit moves from there into the state.
+        let validator = exit.message.validator_index;
+        let may_be_repeated = failures.iter().any(|failure| failure.problem.may_be_repetition());
+        if may_be_repeated && (self.has_pooled_exit(validator).await || self.is_leaving(validator).await) {
+            return Ok(());
+        }
+        result
+    }
+
+    /// Submits an exit, and takes the answer as it is. This serves for a partial exit, which goes to a node's validator API.
+    ///
+    /// # Errors
+    /// When no endpoint accepts it.
+    pub async fn post_exit(&self, exit: &SignedVoluntaryExit) -> Result<(), Error> {
+        let call =
+            Call::submit(&self.inner.config, "submit_voluntary_exit", POOL, MediaType::Json, json_body(exit));
+        self.submit_to_all(call).await
+    }
+
+    async fn has_pooled_exit(&self, validator: ValidatorIndex) -> bool {
+        let call = self.get("voluntary_exits", POOL, Limits::VALIDATORS);
+        let pool: Vec<SignedVoluntaryExit> = self.first_answer(call, read::data).await.unwrap_or_default();
+        pool.iter().any(|exit| exit.message.validator_index == validator)
+    }
+
+    async fn is_leaving(&self, validator: ValidatorIndex) -> bool {
+        use ValidatorStatus::{ActiveOngoing, PendingInitialized, PendingQueued};
+
+        let listed = self.validators_by_id(vec![validator.to_string()]).await.unwrap_or_default();
+        listed.iter().any(|known| {
+            known.index == validator
+                && !matches!(known.status, PendingInitialized | PendingQueued | ActiveOngoing)
+        })
     }
 }
 
-fn has_exited(failure: &EndpointFailure) -> bool {
+fn says_exited(failure: &EndpointFailure) -> bool {
     matches!(&failure.problem, Problem::Status { message, .. } if is_already_exited(message))
 }

@@ -33,6 +33,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
 const IMPORT: Duration = Duration::from_secs(1);
+/// The same for a payload, which its execution client has to run.
+const PAYLOAD_IMPORT: Duration = Duration::from_millis(1_500);
+
+const VALIDATION_QUERY: &str = "?broadcast_validation=";
 
 /// How strictly validator clients want the block of a slot to be checked before it is broadcast.
 #[derive(Default)]
@@ -172,7 +176,7 @@ impl Client {
 
     fn validation_query(&self) -> String {
         let level = self.inner.validation.lock().level;
-        level.map(|level| format!("?broadcast_validation={}", level.name())).unwrap_or_default()
+        level.map(|level| format!("{VALIDATION_QUERY}{}", level.name())).unwrap_or_default()
     }
 
     /// The builder of this block, if it was produced here.
@@ -191,10 +195,10 @@ impl Client {
         let mut pause = FIRST_PAUSE;
         let mut media =
             if endpoint.takes_plainer_form(publication.ssz.name) { MediaType::Json } else { MediaType::Ssz };
-        loop {
-            let result = self.try_publish(endpoint, publication, media).await;
-            self.log_result(endpoint, publication.ssz.name, result.as_ref().err());
-            let Err(problem) = result else {
+        let import_ends = Instant::now() + IMPORT;
+        let last_problem = loop {
+            let Err(problem) = self.try_publish(endpoint, publication, media).await else {
+                self.log_result(endpoint, publication.ssz.name, None);
                 if let Published::Block(root) = publication.published {
                     self.inner.published_block.send_replace(root);
                 }
@@ -204,6 +208,7 @@ impl Client {
                 }
                 return Ok(());
             };
+
             // A gateway that spoils one encoding makes the block look invalid.
             if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
                 media = other_encoding(media);
@@ -211,15 +216,23 @@ impl Client {
             let left = publication.until.saturating_duration_since(Instant::now());
             let asked = problem.pause(pause, left);
             if asked >= left {
-                return Err(problem);
+                break problem;
             }
             let enough =
                 if is_judge && !problem.is_absence() { &publication.done } else { &publication.taken };
             tokio::select! {
                 () = sleep(asked) => pause = (2 * pause).min(LONGEST_PAUSE),
-                () = enough.cancelled() => return Err(problem),
+                () = enough.cancelled() => break problem,
             }
-        }
+
+            // Until then the endpoint may be importing a peer's copy, which the next try finds.
+            if !problem.may_be_repetition() || Instant::now() >= import_ends {
+                self.log_result(endpoint, publication.ssz.name, Some(&problem));
+            }
+        };
+
+        self.log_result(endpoint, publication.ssz.name, Some(&last_problem));
+        Err(last_problem)
     }
 
     /// Sends the block once. If there is no answer, it also sends it on a second connection, because a reused one may
@@ -257,12 +270,13 @@ impl Client {
     ) -> Result<(), Problem> {
         let left = publication.until.saturating_duration_since(Instant::now());
         let limit = left + self.inner.config.submit_timeout;
-        let mut result = self.exchange_within(limit, endpoint, publication.call(media), &accepted).await;
+        let mut result = self.post_publication(limit, endpoint, publication.call(media)).await;
         if let Err(Problem::Status { code: 415, .. }) = result {
             let other = other_encoding(media);
             endpoint.note_form(publication.ssz.name, other == MediaType::Json);
-            result = self.exchange_within(limit, endpoint, publication.call(other), &accepted).await;
+            result = self.post_publication(limit, endpoint, publication.call(other)).await;
         }
+
         let problem = match result {
             Ok(Accepted { is_imported: true, .. }) => return Ok(()),
             Ok(Accepted { message, .. }) if is_already_known(&message) => return Ok(()),
@@ -272,10 +286,15 @@ impl Client {
             Err(problem) if problem.is_duplicate() => return Ok(()),
             Err(problem) => problem,
         };
+
         let has_it = match &problem {
             Problem::Unreachable(_) => false,
             Problem::Status { message, .. } | Problem::NotImported(message) if may_be_importing(message) => {
-                self.imports_in_time(endpoint, publication.published).await
+                self.imports_in_time(endpoint, publication.published, IMPORT).await
+            }
+            // A payload is large, and has seconds to spare. A block has none, and so is sent again at once.
+            Problem::Status { code: 400, .. } if matches!(publication.published, Published::PayloadOf(_)) => {
+                self.imports_in_time(endpoint, publication.published, PAYLOAD_IMPORT.min(left / 2)).await
             }
             _ => self.has_published(endpoint, publication.published).await,
         };
@@ -288,9 +307,29 @@ impl Client {
         refused
     }
 
+    /// Posts a block or a payload. If the endpoint cannot make the strict check that a validator client wants, it gets the usual one.
+    ///
+    /// Nimbus answers 500 to every level but `gossip`. A block that fails the check gets 400, and is never sent with a laxer one.
+    async fn post_publication(
+        &self,
+        limit: Duration,
+        endpoint: &Endpoint,
+        call: &Call,
+    ) -> Result<Accepted, Problem> {
+        let result = self.exchange_within(limit, endpoint, call, &accepted).await;
+        let Err(problem @ Problem::Status { code: 500 | 501, .. }) = &result else { return result };
+        let Some((path, level)) = call.path.split_once(VALIDATION_QUERY) else { return result };
+        if level == BroadcastValidation::Gossip.name() || problem.is_duplicate() {
+            return result;
+        }
+
+        let usual = Call { path: path.to_owned(), ..call.clone() };
+        self.exchange_within(limit, endpoint, &usual, &accepted).await
+    }
+
     /// Whether this endpoint has it within the time of an import.
-    async fn imports_in_time(&self, endpoint: &Endpoint, published: Published) -> bool {
-        let end = Instant::now() + IMPORT;
+    async fn imports_in_time(&self, endpoint: &Endpoint, published: Published, import: Duration) -> bool {
+        let end = Instant::now() + import;
         while !self.has_published(endpoint, published).await {
             if Instant::now() >= end {
                 return false;

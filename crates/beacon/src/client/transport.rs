@@ -66,25 +66,28 @@ pub(crate) async fn status_problem(response: reqwest::Response) -> Problem {
     let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
     let retry_after = retry_after.and_then(|value| pause_asked(value, SystemTime::now()));
     let body = read_capped(response, Limits::ERROR).await.unwrap_or_default();
-    match serde_json::from_slice::<ErrorBody>(&body) {
-        Ok(body) => {
-            Problem::Status { code, message: shortened(&body.message), failures: body.failures, retry_after }
-        }
-        Err(_) => Problem::Status {
-            code,
-            message: shortened(&String::from_utf8_lossy(&body)),
-            failures: Vec::new(),
-            retry_after,
-        },
-    }
+    let failures = serde_json::from_slice::<ErrorBody>(&body).map(|body| body.failures).unwrap_or_default();
+    Problem::Status { code, message: message(&body), failures, retry_after }
 }
 
 /// The message of an error body, or the body itself as text.
 pub(crate) fn message(body: &[u8]) -> String {
-    match serde_json::from_slice::<ErrorBody>(body) {
-        Ok(body) => shortened(&body.message),
-        Err(_) => shortened(&String::from_utf8_lossy(body)),
+    #[derive(serde::Deserialize)]
+    struct Details {
+        stacktraces: Vec<String>,
     }
+
+    let Ok(ErrorBody { mut message, .. }) = serde_json::from_slice(body) else {
+        return shortened(&String::from_utf8_lossy(body));
+    };
+
+    // Nimbus gives its reason only here.
+    if let Ok(Details { stacktraces }) = serde_json::from_slice(body)
+        && !stacktraces.is_empty()
+    {
+        message = format!("{message} ({})", stacktraces.join("; "));
+    }
+    shortened(&message)
 }
 
 /// `Retry-After` (RFC 9110 10.2.3): seconds, or a date.
@@ -115,6 +118,16 @@ pub(crate) async fn read_capped(response: reqwest::Response, limit: usize) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reason_in_the_stack_traces_is_shown_on_one_short_line() {
+        let with = |traces: &str| {
+            message(format!(r#"{{"code":400,"message":"Invalid","stacktraces":{traces}}}"#).as_bytes())
+        };
+        assert_eq!(with(r#"["too\nearly","twice"]"#), "Invalid (too early; twice)");
+        assert_eq!(["[]", "null", "[1]"].map(with), ["Invalid"; 3]);
+        assert_eq!(with(&format!("{:?}", ["x".repeat(9_999)])).len(), MESSAGE_MAX);
+    }
 
     #[test]
     fn both_forms_of_retry_after_are_read() {

@@ -47,3 +47,35 @@ async fn an_exit_that_all_endpoints_refuse_fails_with_the_reason() {
     let text = client([node.url()]).submit_exit(&exit()).await.expect_err("too early").to_string();
     assert!(text.contains("EARLY_EPOCH"), "{text}");
 }
+
+#[tokio::test]
+async fn after_a_refusal_in_unknown_words_the_chain_decides() {
+    let mut of_another = exit();
+    of_another.message.validator_index = ValidatorIndex(5);
+    for (pooled, listed_index, status, is_success) in [
+        (of_another, "4", "active_exiting", true),
+        (of_another, "4", "withdrawal_done", true),
+        (exit(), "4", "active_ongoing", true),
+        (of_another, "4", "active_ongoing", false),
+        (of_another, "4", "pending_queued", false),
+        (of_another, "5", "active_exiting", false),
+    ] {
+        let validator = json!({
+            "pubkey": eth::PublicKeyBytes([1; 48]), "withdrawal_credentials": eth::Root::ZERO, "effective_balance": "1", "slashed": false,
+            "activation_eligibility_epoch": "0", "activation_epoch": "0", "exit_epoch": "9", "withdrawable_epoch": "9",
+        });
+        let listed = json!({ "data": [{ "index": listed_index, "balance": "1", "status": status, "validator": validator }] });
+        let pool = post(async || (StatusCode::BAD_REQUEST, "no"))
+            .get(async move || axum::Json(json!({ "data": [pooled] })));
+        let routes = Router::new()
+            .route(EXITS, pool)
+            .route("/eth/v1/beacon/states/head/validators", post(async move || axum::Json(listed)));
+
+        let node = Node::start(routes).await;
+        assert_eq!(
+            client([node.url()]).submit_exit(&exit()).await.is_ok(),
+            is_success,
+            "{listed_index} is {status}"
+        );
+    }
+}

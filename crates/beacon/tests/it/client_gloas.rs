@@ -92,9 +92,8 @@ async fn an_older_beacon_node_is_asked_with_get() {
 }
 
 #[tokio::test]
-async fn a_beacon_node_that_refuses_the_entry_of_a_builder_is_asked_again_without_builders() {
-    let proposal = proposal_with_payload(Slot(9));
-    let answered = proposal.clone();
+async fn the_refusal_of_a_builders_entry_reaches_the_caller() {
+    let answered = proposal_with_payload(Slot(9));
     let choosy = move |axum::Json(config): axum::Json<BuilderConfig>| {
         let [ssz, _] = answers(&answered);
         async move { if config.builders.is_empty() { Ok(ssz) } else { Err(StatusCode::BAD_REQUEST) } }
@@ -104,9 +103,8 @@ async fn a_beacon_node_that_refuses_the_entry_of_a_builder_is_asked_again_withou
     let config = BuilderConfig { min_bid: 3, builder_boost_factor: 90, builders };
     let produced =
         client([node.url()]).produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &config).await;
-    assert_eq!(produced.expect("a block").proposal, proposal);
-    let again = serde_json::from_slice::<Value>(&node.requests()[1].body).expect("JSON");
-    assert_eq!(again, json!({ "min_bid": "3", "builder_boost_factor": "90", "builders": [] }));
+    assert!(produced.expect_err("it is refused").is_refusal());
+    assert_eq!(node.requests().len(), 1);
 }
 
 #[tokio::test]
@@ -369,4 +367,26 @@ async fn builders_are_named_in_the_words_of_the_definition() {
     assert_eq!(serde_json::from_slice::<Value>(&request.body).expect("JSON"), expected);
     assert_eq!(request.headers["eth-consensus-version"], "gloas");
     assert_eq!(client.version().await.expect("an answer"), "older", "it is still asked first");
+}
+
+#[tokio::test]
+async fn a_refused_payload_that_is_being_imported_is_sent_once() {
+    let payload = proposal_with_payload(Slot(9)).own_payload().expect("a full block");
+    let root = payload.block_root();
+    let is_imported = Arc::new(Mutex::new(false));
+    let shown_the_second_time = move || async move {
+        if std::mem::replace(&mut *is_imported.lock().expect("no panic"), true) {
+            Ok(axum::Json(json!({ "data": { "message": { "beacon_block_root": root } } })))
+        } else {
+            Err(StatusCode::NOT_FOUND)
+        }
+    };
+    let routes = taking_blocks()
+        .route(PAYLOADS, post(async || (StatusCode::BAD_REQUEST, "words that no client has used")))
+        .route(&format!("{PAYLOADS}/{root}"), get(shown_the_second_time));
+    let node = Node::start(routes).await;
+
+    let signed = payload.sign(SignatureBytes([4; 96]));
+    after_the_block(&node).await.submit_payload(&signed, soon()).await.expect("it has it");
+    assert_eq!(node.asked().iter().filter(|line| **line == format!("POST {PAYLOADS}")).count(), 1);
 }

@@ -199,3 +199,20 @@ async fn an_empty_202_for_a_builders_block_means_that_the_relay_has_it() {
         assert_eq!(client([node.url()]).submit_block(&block, Instant::now()).await.is_ok(), is_published);
     }
 }
+
+#[tokio::test]
+async fn a_strict_validation_is_dropped_if_the_beacon_node_cannot_do_it_but_not_if_the_block_fails_it() {
+    let strict = "POST /eth/v2/beacon/blocks?broadcast_validation=consensus";
+    for (status, second) in
+        [(StatusCode::INTERNAL_SERVER_ERROR, "POST /eth/v2/beacon/blocks"), (StatusCode::BAD_REQUEST, strict)]
+    {
+        let node = Node::start(answering(vec![(status, "no"), (StatusCode::OK, "")])).await;
+        let client = client([node.url()]);
+        client.request_validation(Slot(9), Some(BroadcastValidation::Consensus));
+        client.submit_block(&block(), soon()).await.expect("the second request succeeds");
+
+        let mut posts = node.asked();
+        posts.retain(|line| line.starts_with("POST"));
+        assert_eq!(posts, [strict, second]);
+    }
+}

@@ -19,6 +19,18 @@ const BUILDERS_PATIENCE: Duration = Duration::from_secs(1);
 /// How long a block that is ready waits for the answer about its parent.
 const PARENT_PATIENCE: Duration = Duration::from_millis(50);
 
+/// How long after the second request's block the first one is still awaited. A block that both share comes at nearly the same time.
+const COMPARISON_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Whether the beacon node has considered the builders' bids for a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Bids {
+    Considered,
+    Lost,
+    /// The request that names the builders has not been answered yet.
+    Unknown,
+}
+
 impl ChainClient {
     /// Awaits a block, and returns it with the hash of the payload to which its parent has committed. A block shows on which payload
     /// it builds, but not whether that is its parent's.
@@ -81,23 +93,58 @@ impl ChainClient {
         boost_factor: u64,
     ) -> Result<ProducedBlock, beacon::Error> {
         self.note_lack_of_preferences(slot);
-        let preset = self.config.spec.preset;
         let config = self.builder_config(slot, boost_factor);
         let unsigned = self.unsigned_builders(slot);
-        let with_builders = client.produce_block_v4(preset, slot, randao_reveal, graffiti, &config);
-        let (block, mut lost) = if config.builders.is_empty() {
-            (with_builders.await?, None)
-        } else {
-            let plain_config = BuilderConfig { builders: Default::default(), ..config.clone() };
-            let without_builders =
-                client.produce_block_v4(preset, slot, randao_reveal, graffiti, &plain_config);
-            self.produce_with_fallback(slot, with_builders, without_builders).await?
+        let request = |config: BuilderConfig| {
+            let client = client.clone();
+            let preset = self.config.spec.preset;
+            async move { client.produce_block_v4(preset, slot, randao_reveal, graffiti, &config).await }
         };
+
+        let mut with_builders = Box::pin(request(config.clone()));
+        let (block, bids) = if config.builders.is_empty() {
+            (with_builders.as_mut().await?, Bids::Considered)
+        } else {
+            let without_builders = request(BuilderConfig { builders: Default::default(), ..config });
+            self.produce_with_fallback(slot, with_builders.as_mut(), without_builders).await?
+        };
+
         if boost_factor > 0 && !unsigned.is_empty() {
-            lost = Some(LostBids::Unsigned(unsigned));
+            self.note_bids(slot, Some(LostBids::Unsigned(unsigned)));
+            return Ok(block);
         }
-        self.config.status.update(|state| state.builders.note_request(slot, lost));
+        match bids {
+            Bids::Considered => self.note_bids(slot, None),
+            Bids::Lost => self.note_bids(slot, Some(LostBids::Spoiled)),
+            Bids::Unknown => {
+                tokio::spawn(self.clone().compare_late_block(
+                    slot,
+                    block.proposal.block_root(),
+                    with_builders,
+                ));
+            }
+        }
         Ok(block)
+    }
+
+    /// Teku builds one block for a slot, and gives it to every request. So only the first request's answer shows whether bids were lost.
+    pub(super) async fn compare_late_block(
+        self,
+        slot: Slot,
+        taken: Root,
+        with_builders: impl Future<Output = Result<ProducedBlock, beacon::Error>>,
+    ) {
+        match tokio::time::timeout(COMPARISON_PATIENCE, with_builders).await {
+            Ok(Ok(late)) if late.proposal.block_root() == taken => self.note_bids(slot, None),
+            _ => {
+                warn_of_second_request(slot, "the beacon node has not answered within a second");
+                self.note_bids(slot, Some(LostBids::Spoiled));
+            }
+        }
+    }
+
+    fn note_bids(&self, slot: Slot, lost: Option<LostBids>) {
+        self.config.status.update(|state| state.builders.note_request(slot, lost));
     }
 
     /// The block of the first request, or else that of the second one, which is made only when it is needed.
@@ -109,7 +156,7 @@ impl ChainClient {
         slot: Slot,
         with_builders: impl Future<Output = Result<ProducedBlock, beacon::Error>>,
         without_builders: impl Future<Output = Result<ProducedBlock, beacon::Error>>,
-    ) -> Result<(ProducedBlock, Option<LostBids>), beacon::Error> {
+    ) -> Result<(ProducedBlock, Bids), beacon::Error> {
         let mut with_builders = pin!(with_builders);
         let mut without_builders = pin!(maybe_done(without_builders));
         let grace = Duration::from_millis(BIDS_PATIENCE_MS.unsigned_abs()) - BUILDERS_PATIENCE;
@@ -126,15 +173,15 @@ impl ChainClient {
             without_builders.as_mut().await;
             without_builders.take_output().expect("the request has ended")
         };
+
         let Some(first) = first else {
-            warn_of_second_request(slot, "the beacon node has not answered within a second");
             return match without_builders.await {
-                Ok(block) => Ok((block, Some(LostBids::Spoiled))),
-                Err(_) => Ok((with_builders.await?, None)),
+                Ok(block) => Ok((block, Bids::Unknown)),
+                Err(_) => Ok((with_builders.await?, Bids::Considered)),
             };
         };
         let block = match first {
-            Ok(block) if !self.has_worthless_bid(slot, &block) => return Ok((block, None)),
+            Ok(block) if !self.has_worthless_bid(slot, &block) => return Ok((block, Bids::Considered)),
             Ok(block) => {
                 warn_of_second_request(
                     slot,
@@ -147,7 +194,7 @@ impl ChainClient {
                 without_builders.await?
             }
         };
-        Ok((block, Some(LostBids::Spoiled)))
+        Ok((block, Bids::Lost))
     }
 
     /// Whether the block's bid consists of a promise that does not count.

@@ -10,7 +10,8 @@ const EXIT: SignedVoluntaryExit = SignedVoluntaryExit {
     signature: SignatureBytes([9; 96]),
 };
 
-/// A node that has just started, whose beacon node reports this status and answers exits with this code. The channel counts those.
+/// A node that has just started, whose beacon node reports this status and answers exits with this code. The channel counts the
+/// requests to the pool of exits.
 async fn started(
     store: &ExitStore,
     status: &'static str,
@@ -42,7 +43,8 @@ async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its
     assert_eq!(chain.status().read(|state| state.exits.all())[&KEYS[0]].outcome, Some(Outcome::Refused));
     for (status, code, expected) in [
         ("pending_queued", 400, 0),
-        ("active_ongoing", 400, 1),
+        // After a refusal the node reads the pool, which has the same route.
+        ("active_ongoing", 400, 2),
         // A busy beacon node gets the exit once more.
         ("active_ongoing", 503, 2),
         ("active_ongoing", 200, 1),

@@ -8,6 +8,7 @@ use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{BuilderConfig, BuilderRequestAuth, Container, SignatureBytes, SignedBuilderRequestAuth};
 
 use super::*;
+use crate::chain::gloas_block::Bids;
 
 const SLOT: Slot = Slot(5);
 const TRUSTED_GWEI: u64 = 70;
@@ -20,6 +21,7 @@ enum Habit {
     Answers,
     Hangs,
     Fails,
+    Refuses,
     TakesAnotherKey,
 }
 
@@ -55,15 +57,20 @@ async fn produce(habit: Habit, config: BuilderConfig) -> axum::response::Respons
         Habit::Answers => block_with_bid(1, 50, 0),
         Habit::Hangs => std::future::pending().await,
         Habit::Fails => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+        Habit::Refuses => StatusCode::BAD_REQUEST.into_response(),
         Habit::TakesAnotherKey => block_with_bid(2, 0, 1_000),
     }
 }
 
 #[tokio::test]
 async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
-    for (habit, expected_gwei) in
-        [(Habit::Answers, 50), (Habit::Hangs, 1), (Habit::Fails, 1), (Habit::TakesAnotherKey, 1)]
-    {
+    for (habit, expected_gwei) in [
+        (Habit::Answers, 50),
+        (Habit::Hangs, 1),
+        (Habit::Fails, 1),
+        (Habit::Refuses, 1),
+        (Habit::TakesAnotherKey, 1),
+    ] {
         let routes = Router::new()
             .route(
                 "/eth/v1/beacon/genesis",
@@ -90,7 +97,12 @@ async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
         let duty::Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };
         assert_eq!(proposal.bid_gwei(), Some(expected_gwei), "{habit:?}");
         let expected_loss = if expected_gwei == 1 { Some(LostBids::Spoiled) } else { None };
-        assert_eq!(status.read(|state| state.builders.lost_bids_since(SLOT)), expected_loss, "{habit:?}");
+        let is_reported = async {
+            while status.read(|state| state.builders.lost_bids_since(SLOT)) != expected_loss {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        assert!(tokio::time::timeout(Duration::from_secs(60), is_reported).await.is_ok(), "{habit:?}");
     }
 }
 
@@ -128,7 +140,24 @@ async fn a_beacon_node_that_uses_the_builders_whole_second_keeps_its_bid() {
         Ok(block.clone())
     };
     let chosen = chain.produce_with_fallback(SLOT, with_builders, without_builders).await;
-    assert_eq!(chosen.expect("a block").1, None);
+    assert_eq!(chosen.expect("a block").1, Bids::Considered);
+}
+
+#[tokio::test]
+async fn a_late_answer_shows_lost_bids_only_if_it_is_another_block() {
+    let routes = Router::new()
+        .route("/eth/v1/beacon/genesis", get(async || axum::Json(json!({ "data": genesis() }))))
+        .route("/eth/v4/validator/blocks/5", post(async || block_with_bid(PUBLIC, 1, 0)));
+    let chain = chain_of(Fork::Gloas, routes).await;
+    let block = chain.produce_gloas_block(&chain.config.client, SLOT, SignatureBytes::ZERO, None, 100).await;
+    let block = block.expect("a block");
+
+    for (slot, taken, expected) in
+        [(Slot(6), Root::ZERO, Some(LostBids::Spoiled)), (Slot(7), block.proposal.block_root(), None)]
+    {
+        chain.clone().compare_late_block(slot, taken, async { Ok(block.clone()) }).await;
+        assert_eq!(chain.config.status.read(|state| state.builders.lost_bids_since(SLOT)), expected);
+    }
 }
 
 #[tokio::test]
