@@ -30,8 +30,8 @@ use url::Url;
 use self::protection::Protection;
 use self::request::Request;
 
-/// Longest request.
-const REQUEST_MAX: usize = 1 << 20;
+/// Longest request. Under Gloas it holds a whole payload.
+const REQUEST_MAX: usize = 32 << 20;
 
 /// A running remote signer. Ends when dropped.
 #[derive(Debug)]

@@ -28,7 +28,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) fee_recipient: Address,
-    /// A preparation has none.
+    /// Only proposer preferences show it.
     pub(crate) gas_limit: Option<u64>,
 }
 
@@ -194,13 +194,13 @@ mod tests {
     #[test]
     fn a_setting_counts_until_the_same_kind_of_request_replaces_it_or_stays_away() {
         let mut evidence = ClientEvidence::default();
-        let wrong = Setting { fee_recipient: Address::ZERO, gas_limit: Some(60) };
+        let wrong = Setting { fee_recipient: Address::ZERO, gas_limit: None };
         evidence.note_settings(Source::Registration, Some(vec![sent(wrong)]), Slot(0));
         evidence.note_settings(Source::Preparation, Some(vec![sent(RIGHT)]), Slot(0));
-        assert_gaps(&evidence, 31, &["fee recipient 0x0000", "Set 200"]);
+        assert_gaps(&evidence, 31, &["fee recipient 0x0000"]);
         assert_gaps(&evidence, 32, &[]);
         evidence.note_settings(Source::Registration, None, Slot(1));
-        assert_gaps(&evidence, 1, &["fee recipient", "gas limit", "It is unknown"]);
+        assert_gaps(&evidence, 1, &["fee recipient", "It is unknown"]);
         evidence.note_settings(Source::Registration, Some(vec![sent(RIGHT)]), Slot(2));
         assert_gaps(&evidence, 2, &[]);
     }

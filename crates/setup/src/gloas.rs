@@ -29,6 +29,7 @@ pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
         GloasSupport::Lacks(kinds) => {
             return Some(Gap::SignerRefuses(name.to_string(), Vec::from_iter(kinds)));
         }
+        GloasSupport::LimitsSize => return Some(Gap::SignerLimitsSize(name.to_string())),
         GloasSupport::Unknown { status } => status.map_or(TestAnswer::Nothing, TestAnswer::Status),
     };
     Some(Gap::SignerUntested(name.to_string(), answer))
@@ -46,12 +47,17 @@ pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> 
     if first_epoch(&reported) != Some(epoch) {
         return Some(Gap::BeaconNodeLacksFork(name, epoch));
     }
+
     let tested = client.test_gloas_routes(position).await;
     let missing = Vec::from_iter(client.missing_gloas_routes(position));
-    if missing.is_empty() {
-        return tested.err().map(unknown);
+    if !missing.is_empty() {
+        return Some(Gap::BeaconNodeLacksRoutes(name, missing));
     }
-    Some(Gap::BeaconNodeLacksRoutes(name, missing))
+    match tested {
+        Ok(true) => None,
+        Ok(false) => Some(Gap::BeaconNodeRefusesTest(name)),
+        Err(problem) => Some(unknown(problem)),
+    }
 }
 
 /// What a beacon node has done, without its own words.

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::call::{Answer, Call, json_body};
-use super::gloas_routes::{BLOCKS, PREFERENCES, has_route};
+use super::gloas_routes::{BLOCKS, PREFERENCES, lacks_route, refuses_content};
 use super::observation::HEAD_STATE;
 use super::{Client, read};
 use crate::api::MediaType;
@@ -51,14 +51,17 @@ impl Client {
     }
 
     /// Brings [`Client::missing_gloas_routes`] up to date. It posts an empty list to each of them, and to the route for proposer
-    /// preferences. No beacon node builds or publishes anything for an empty list.
+    /// preferences. No beacon node builds or publishes anything for an empty list. Returns whether the endpoint has
+    /// accepted the list of preferences, which alone proves that route.
     ///
     /// # Errors
-    /// An answer does not show whether the endpoint has the route.
-    pub async fn test_gloas_routes(&self, position: usize) -> Result<(), Problem> {
+    /// The endpoint fails, or gives no usable answer.
+    pub async fn test_gloas_routes(&self, position: usize) -> Result<bool, Problem> {
         let endpoint = &self.inner.endpoints[position];
         let mut routes = endpoint.missing_routes.all();
         routes.insert(PREFERENCES);
+
+        let mut takes_preferences = false;
         for route in routes {
             let path = if route == BLOCKS { format!("{route}0") } else { route.to_owned() };
             let call = Call::submit(
@@ -70,11 +73,12 @@ impl Client {
             );
             match self.exchange_within(PATIENCE, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await
             {
-                Err(Problem::Status { code, .. }) if has_route(code).is_some() => {}
-                result => result?,
+                Err(Problem::Status { code, .. }) if lacks_route(code) || refuses_content(code) => {}
+                Err(problem) => return Err(problem),
+                Ok(()) => takes_preferences |= route == PREFERENCES,
             }
         }
-        Ok(())
+        Ok(takes_preferences)
     }
 
     /// Those of the keys that are builders in an endpoint's head state, and have not exited. `None` if the endpoint lacks this route,
@@ -98,7 +102,9 @@ impl Client {
         let endpoint = &self.inner.endpoints[position];
         let entries: Vec<BuilderEntry> =
             match self.exchange_within(PATIENCE, endpoint, &call, &read::data).await {
-                Err(Problem::Status { code, .. }) if has_route(code) == Some(false) => return Ok(None),
+                Err(Problem::Status { code, .. }) if lacks_route(code) || refuses_content(code) => {
+                    return Ok(None);
+                }
                 answer => answer?,
             };
         let mut registered = BTreeSet::new();

@@ -30,10 +30,11 @@ impl MissingRoutes {
             return;
         }
         let Some(route) = ROUTES.into_iter().find(|route| call.path.starts_with(route)) else { return };
-        match has_route(status.as_u16()) {
-            Some(true) => _ = self.0.lock().remove(route),
-            Some(false) => _ = self.0.lock().insert(route),
-            None => {}
+        if lacks_route(status.as_u16()) {
+            self.0.lock().insert(route);
+        } else if status.is_success() || refuses_content(status.as_u16()) {
+            // A refusal proves no route. But the evidence that the route is missing is gone.
+            self.0.lock().remove(route);
         }
     }
 
@@ -42,11 +43,12 @@ impl MissingRoutes {
     }
 }
 
-/// Whether a server has the route of a request, if its status shows that. A server that finds fault with the content has the route.
-pub(super) fn has_route(status: u16) -> Option<bool> {
-    match status {
-        200..=299 | 400 | 415 | 422 => Some(true),
-        404 | 405 | 501 => Some(false),
-        _ => None,
-    }
+/// Whether the status shows that a server lacks the request's route.
+pub(super) fn lacks_route(status: u16) -> bool {
+    matches!(status, 404 | 405 | 501)
+}
+
+/// Whether the status finds fault with the request. Lighthouse answers so also for a route that it lacks.
+pub(super) fn refuses_content(status: u16) -> bool {
+    matches!(status, 400 | 415 | 422)
 }

@@ -24,7 +24,9 @@ impl Gap {
                 format!(
                     "the validator client has the gas limit {sent}, and from Gloas on a threshold of nodes must sign the same one"
                 ),
-                format!("set {wanted} in the client"),
+                format!(
+                    "remove the client's own gas limit, so that it follows the network's schedule. Set {wanted} there only if it still differs"
+                ),
             ),
             Gap::ClientSignsNoPreferences => Advice::new(
                 "the validator client has signed no proposer preferences for its latest proposal",
@@ -48,6 +50,18 @@ impl Gap {
             Gap::SignerRefuses(name, kinds) => Advice::new(
                 format!("under Gloas {name} refuses to sign {}", kinds.join(", ")),
                 "update it to a release that knows this network's fork",
+            ),
+            Gap::SignerLimitsSize(name) => Advice::new(
+                format!(
+                    "{name} refuses a request of the size of a payload, which it has to sign under Gloas"
+                ),
+                "allow requests of 32 MiB at the signer's proxy (nginx: client_max_body_size 32m)",
+            ),
+            Gap::BeaconNodeRefusesTest(name) => unknown(
+                &format!(
+                    "the beacon node {name} takes proposer preferences: it refuses an empty list, as it might without that route"
+                ),
+                "see whether its release notes name Gloas",
             ),
             Gap::SignerUntested(name, answer) => unknown(
                 &format!("{name} can sign for Gloas: it {}", behaviour(*answer)),

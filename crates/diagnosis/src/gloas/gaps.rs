@@ -64,12 +64,16 @@ pub enum Gap {
     ClientSilent,
     /// This remote signer refuses these kinds of messages.
     SignerRefuses(String, Vec<&'static str>),
+    /// This remote signer, or a proxy before it, refuses a request of a payload's size.
+    SignerLimitsSize(String),
     /// This remote signer cannot be tested.
     SignerUntested(String, TestAnswer),
     /// This beacon node has not scheduled Gloas for this epoch.
     BeaconNodeLacksFork(String, Epoch),
     /// This beacon node lacks these routes.
     BeaconNodeLacksRoutes(String, Vec<&'static str>),
+    /// This beacon node refuses an empty list of proposer preferences.
+    BeaconNodeRefusesTest(String),
     /// This beacon node cannot be tested.
     BeaconNodeUntested(String, TestAnswer),
     /// This builder has no real address, although the chain is this public network.
@@ -122,10 +126,13 @@ impl Gap {
             | Gap::ClientSignsNoRequests(..)
             | Gap::ClientUnreadable
             | Gap::ClientSilent => Party::ValidatorClient,
-            Gap::SignerRefuses(..) | Gap::SignerUntested(..) => Party::RemoteSigner,
-            Gap::BeaconNodeLacksFork(..) | Gap::BeaconNodeLacksRoutes(..) | Gap::BeaconNodeUntested(..) => {
-                Party::BeaconNode
+            Gap::SignerRefuses(..) | Gap::SignerLimitsSize(_) | Gap::SignerUntested(..) => {
+                Party::RemoteSigner
             }
+            Gap::BeaconNodeLacksFork(..)
+            | Gap::BeaconNodeRefusesTest(_)
+            | Gap::BeaconNodeLacksRoutes(..)
+            | Gap::BeaconNodeUntested(..) => Party::BeaconNode,
             Gap::BuilderWithoutAddress(..)
             | Gap::BuilderSilent(..)
             | Gap::BuildersNeverWin(..)
@@ -136,6 +143,11 @@ impl Gap {
         }
     }
 
+    /// Whether a party that is ready may have this gap for good. The operator could not end an alert about it.
+    pub fn is_inconclusive(&self) -> bool {
+        matches!(self, Gap::BeaconNodeRefusesTest(_))
+    }
+
     /// What the evidence says.
     pub fn grade(&self) -> Grade {
         match self {
@@ -143,6 +155,7 @@ impl Gap {
             | Gap::ClientSilent
             | Gap::SignerUntested(..)
             | Gap::BeaconNodeUntested(..)
+            | Gap::BeaconNodeRefusesTest(_)
             | Gap::BuilderSilent(_)
             | Gap::BuilderKeysNotServed(_)
             | Gap::BuilderKeysUnusable(_)

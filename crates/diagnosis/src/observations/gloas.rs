@@ -33,13 +33,14 @@ impl GloasResults {
         self.0.insert(test, gaps.to_vec()).unwrap_or_default()
     }
 
-    /// All gaps. A beacon node that `is_failing` has a trouble of its own, which also explains why it cannot be tested.
+    /// The gaps on which the operator can act. A beacon node that `is_failing` has a trouble of its own, which also explains why it cannot be tested.
     pub(super) fn gaps(&self, is_failing: impl Fn(usize) -> bool) -> Vec<Gap> {
         let mut shown = Vec::new();
         for (test, gaps) in &self.0 {
             let is_explained = matches!(test, GloasTest::BeaconNode(position) if is_failing(*position));
             shown.extend(gaps.iter().filter(|gap| gap.grade() == Grade::Unmet || !is_explained).cloned());
         }
+        shown.retain(|gap| !gap.is_inconclusive());
         shown
     }
 }

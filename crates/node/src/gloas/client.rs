@@ -54,17 +54,19 @@ pub(super) async fn watch(chain: &ChainClient) {
 
 impl ChainClient {
     pub(crate) fn note_client_settings(&self, settings: ClientSettings) {
-        let Some(gloas) = first_epoch(&self.config.spec) else { return };
+        if first_epoch(&self.config.spec).is_none() {
+            return;
+        }
+
         let now = self.current_slot();
-        // The client's gas limit matters only from the fork on, when the network may schedule another one.
-        let slot = now.max(self.config.spec.first_slot(gloas));
         let prepared = |sent: &ProposerPreparation| {
             let setting = Setting { fee_recipient: sent.fee_recipient, gas_limit: None };
-            self.compare_setting(self.key_at(sent.validator_index)?, setting, slot)
+            self.compare_setting(self.key_at(sent.validator_index)?, setting, now)
         };
+        // A registration's gas limit says nothing of the one after the fork, since clients follow the network's schedule by themselves.
         let registered = |sent: &ValidatorRegistration| {
-            let setting = Setting { fee_recipient: sent.fee_recipient, gas_limit: Some(sent.gas_limit) };
-            self.compare_setting(GroupKey(sent.pubkey), setting, slot)
+            let setting = Setting { fee_recipient: sent.fee_recipient, gas_limit: None };
+            self.compare_setting(GroupKey(sent.pubkey), setting, now)
         };
         let (source, comparisons) = match settings {
             ClientSettings::Preparations(list) => {

@@ -35,7 +35,7 @@ impl<S: PartialEq> Schedule<S> {
 
     /// Takes the result of a test, and returns whether it replaces the one that is shown.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
-        if gaps.is_empty() {
+        if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;
             self.failures = 0;
             self.due = Slot(now.0 + self.pause);

@@ -65,7 +65,7 @@ async fn a_beacon_node_needs_the_fork_and_its_routes() {
     for (status, body, expected) in [
         (200, "", None),
         (404, "nonsense", Some(Grade::Unmet)),
-        (400, "", None),
+        (400, "", Some(Grade::Unknown)),
         (500, "nonsense", Some(Grade::Unknown)),
         (200, "nonsense", Some(Grade::Unknown)),
     ] {
@@ -85,6 +85,8 @@ async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     block.await.expect_err("the route is missing");
     assert!(scene.beacon_node().await.expect("a gap").text().contains("/eth/v4/validator/blocks"));
     scene.answer(400, "");
+    assert!(scene.beacon_node().await.expect("a refusal proves nothing").is_inconclusive());
+    scene.answer(200, "");
     assert_eq!(scene.beacon_node().await, None);
 }
 
@@ -100,6 +102,7 @@ async fn a_builder_needs_a_registered_key_and_has_to_answer() {
         (200, listing("active", PublicKeyBytes([6; 48])), Some(Grade::Unmet), None),
         (200, listing("nonsense", KEY), Some(Grade::Unknown), None),
         (500, "nonsense".to_owned(), Some(Grade::Unknown), Some(Grade::Unknown)),
+        (400, String::new(), None, Some(Grade::Unknown)),
         (404, String::new(), None, Some(Grade::Unknown)),
     ] {
         scene.answer(status, &body);
@@ -123,5 +126,19 @@ async fn trust_needs_an_execution_client_that_tells_balances() {
     ] {
         scene.answer(200, body);
         assert_eq!(grade(test_execution_client(Some(&scene.url), &list, &spec).await), expected, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn a_registration_shows_a_clients_fee_recipient_but_not_its_gas_limit_under_gloas() {
+    let chain = Scene::scheduling(Fork::Gloas).await.chain;
+    let (key, right) = chain.config.fee_recipients.iter().next().expect("a validator");
+    let wrong = eth::Address([0xee; 20]);
+    for (fee_recipient, expected) in
+        [(wrong, vec![Gap::ClientFeeRecipient(wrong, *right)]), (*right, Vec::new())]
+    {
+        let sent = eth::ValidatorRegistration { fee_recipient, gas_limit: 1, timestamp: 1, pubkey: key.0 };
+        chain.note_client_settings(beacon::server::ClientSettings::Registrations(Some(vec![sent])));
+        assert_eq!(chain.state.client_evidence.lock().gaps(chain.current_slot(), 8), expected);
     }
 }

@@ -30,6 +30,12 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// For how long the refusal of a real request counts. The next request of its kind may be weeks away.
 const REFUSAL_COUNTS: Duration = Duration::from_secs(3_600);
 
+/// The size of the test's request for a payload. A real payload goes to the signer whole, and its JSON takes twice its bytes.
+const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
+
+/// After a request of that size has come through, the tests do without the padding for so long.
+const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
+
 /// What is known of a signer's support for Gloas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GloasSupport {
@@ -37,6 +43,8 @@ pub enum GloasSupport {
     Complete,
     /// It refuses the kinds of messages with these names.
     Lacks(BTreeSet<&'static str>),
+    /// It refuses a request of a payload's size.
+    LimitsSize,
     /// Its answer shows nothing.
     Unknown {
         /// The HTTP status, if an answer has come in time.
@@ -49,6 +57,10 @@ pub enum GloasSupport {
 pub(super) struct Experience {
     /// The kinds whose latest real request it has refused, with the time of that refusal.
     refused: BTreeMap<&'static str, Instant>,
+    /// The kind and time of the latest real request that was too large, unless it has signed that kind since.
+    too_large: Option<(&'static str, Instant)>,
+    /// When a padded request has last come through.
+    took_padding_at: Option<Instant>,
     has_signed: bool,
     has_failed_test: bool,
 }
@@ -59,9 +71,17 @@ impl Experience {
         if status == 200 {
             self.has_signed = true;
             self.refused.remove(kind);
+            self.too_large.take_if(|(refused, _)| *refused == kind);
+        } else if status == 413 {
+            self.too_large = Some((kind, Instant::now()));
+            self.took_padding_at = None;
         } else if matches!(status, 400 | 422 | 501) {
             self.refused.insert(kind, Instant::now());
         }
+    }
+
+    fn has_refused_size(&self) -> bool {
+        self.too_large.is_some_and(|(_, time)| time.elapsed() < REFUSAL_COUNTS)
     }
 
     fn recent_refusals(&self) -> BTreeSet<&'static str> {
@@ -74,13 +94,16 @@ impl Experience {
 
     /// Combines the result of a test with the answers to real requests.
     fn weigh(&mut self, tested: GloasSupport) -> GloasSupport {
-        if matches!(tested, GloasSupport::Lacks(_)) {
+        if matches!(tested, GloasSupport::Lacks(_) | GloasSupport::LimitsSize) {
             self.has_failed_test = true;
             return tested;
         }
         // A signer that passes after a failure has been updated, so its earlier answers are void.
         if tested == GloasSupport::Complete && self.has_failed_test {
             *self = Experience::default();
+        }
+        if self.has_refused_size() {
+            return GloasSupport::LimitsSize;
         }
         let refused = self.recent_refusals();
         if !refused.is_empty() {
@@ -100,7 +123,8 @@ impl RemoteSigner {
 
     /// Whether the signer has lately refused a real message of Gloas.
     pub fn has_refused_gloas(&self) -> bool {
-        !self.gloas.lock().recent_refusals().is_empty()
+        let experience = self.gloas.lock();
+        experience.has_refused_size() || !experience.recent_refusals().is_empty()
     }
 
     /// Sends one request at a time, so that a signer that hangs holds only one of the duties' connections.
@@ -110,21 +134,46 @@ impl RemoteSigner {
         let mut lacking = BTreeSet::new();
         for message in &messages {
             let request = Request::new(message, Some(spec)).expect("each sample has a request");
-            match (self.ask_nobody(&request).await, request.gloas_kind()) {
+            match (self.ask_nobody(request.to_json()).await, request.gloas_kind()) {
                 (Some(404), _) => {}
                 (Some(400 | 422 | 500 | 501), Some(kind)) => _ = lacking.insert(kind),
                 (status, _) if lacking.is_empty() => return GloasSupport::Unknown { status },
                 _ => break,
             }
         }
-        if lacking.is_empty() { GloasSupport::Complete } else { GloasSupport::Lacks(lacking) }
+        if !lacking.is_empty() {
+            return GloasSupport::Lacks(lacking);
+        }
+
+        let mut requests = messages
+            .iter()
+            .map(|message| Request::new(message, Some(spec)).expect("each sample has a request"));
+        let payload = requests.find(Request::is_payload).expect("one sample is a payload");
+        self.test_size(payload.to_json()).await
+    }
+
+    /// Sends a sample again, with the size of a real request. The padding is white space, which costs neither side any hashing.
+    async fn test_size(&self, mut json: Vec<u8>) -> GloasSupport {
+        if self.gloas.lock().took_padding_at.is_some_and(|time| time.elapsed() < SIZE_COUNTS) {
+            return GloasSupport::Complete;
+        }
+
+        json.append(&mut vec![b' '; PAYLOAD_REQUEST_BYTES]);
+        match self.ask_nobody(json).await {
+            Some(404) => {
+                self.gloas.lock().took_padding_at = Some(Instant::now());
+                GloasSupport::Complete
+            }
+            // Only the size differs from a request that has passed.
+            Some(400..=403 | 413 | 422) => GloasSupport::LimitsSize,
+            status => GloasSupport::Unknown { status },
+        }
     }
 
     /// Returns the status of the answer, if one comes in time.
-    async fn ask_nobody(&self, request: &Request<'_>) -> Option<u16> {
+    async fn ask_nobody(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
-        let answer =
-            timeout(PATIENCE, self.connection.post(&path, request.to_json(), SIGNATURE_MAX, Reuse::Kept));
+        let answer = timeout(PATIENCE, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
         Some(answer.await.ok()?.ok()?.status.as_u16())
     }
 }
@@ -169,6 +218,16 @@ fn samples(spec: &Spec, epoch: Epoch) -> [Message; 7] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_real_payload_that_is_too_large_counts_until_one_is_signed() {
+        let mut experience = Experience::default();
+        experience.note("payloads", 413);
+        experience.note("blocks", 200);
+        assert_eq!(experience.weigh(GloasSupport::Complete), GloasSupport::LimitsSize);
+        experience.note("payloads", 200);
+        assert_eq!(experience.weigh(GloasSupport::Complete), GloasSupport::Complete);
+    }
 
     #[test]
     fn a_real_refusal_outweighs_the_test_until_a_signature_or_an_update() {

@@ -183,6 +183,10 @@ impl<'a> Request<'a> {
     pub(super) fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("containers are always writable")
     }
+
+    pub(super) fn is_payload(&self) -> bool {
+        matches!(self.content, Content::ExecutionPayloadEnvelope { .. })
+    }
 }
 
 /// What is signed, with the purpose and the epoch of its domain.

@@ -133,6 +133,29 @@ async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a
 }
 
 #[tokio::test]
+async fn a_limit_on_the_size_of_requests_is_found_and_a_signer_without_one_gets_one_large_request() {
+    let mut spec = spec();
+    for scheduled in spec.forks.iter_mut().filter(|scheduled| scheduled.fork == Fork::Gloas) {
+        scheduled.epoch = Epoch(1_000);
+    }
+    for (limit, expected, large_requests) in
+        [(1 << 20, GloasSupport::LimitsSize, 2), (32 << 20, GloasSupport::Complete, 1)]
+    {
+        let server =
+            Server::start(move |request| answer(if request.body.len() > limit { 413 } else { 404 }, ""))
+                .await;
+        let signer = RemoteSigner::new(config(&server.url), &lock(1), spec.clone()).expect("a sound address");
+        for _ in 0..2 {
+            assert_eq!(signer.test_gloas(&spec, Epoch(1_000)).await, expected);
+        }
+        assert_eq!(
+            server.received().iter().filter(|request| request.body.len() > 1 << 20).count(),
+            large_requests
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
     let server = Server::start(|_| answer(400, "")).await;
     let preferences = [(key(1), Message::Duty(Signed::ProposerPreferences(Default::default())))];
