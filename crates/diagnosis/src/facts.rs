@@ -76,6 +76,10 @@ pub struct Facts {
 
     /// When Gloas begins or has begun, in Unix seconds. `None` until the beacon nodes schedule that fork.
     pub gloas_begins: Option<u64>,
+    /// The announced start of Gloas in Unix seconds, if the beacon nodes lack it.
+    pub gloas_announced: Option<u64>,
+    /// Whether every test of this node's parties has run, and has found no gap.
+    pub has_passed_gloas_tests: bool,
     /// What this node's parties lack for Gloas.
     pub gloas_gaps: Vec<Gap>,
     /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.

@@ -10,6 +10,7 @@ mod risks;
 mod tasks;
 
 pub use self::beacon_nodes::fork_dissent_text;
+pub(crate) use self::gloas::fork_readiness;
 pub use self::gloas::gap_names;
 pub use self::income::of_loss;
 pub(crate) use self::income::sum;

@@ -97,6 +97,8 @@ impl Facts {
             epochs_without_finality: moment.epochs_without_finality(),
             slots_without_block: latest_head.map_or(0, |head| slot.0.saturating_sub(head.0)),
             gloas_begins: crate::gloas::begins(spec),
+            gloas_announced: crate::gloas::missed_announcement(spec),
+            has_passed_gloas_tests: observed.gloas.have_all_passed(),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
             lost_bids: observed.builders.lost_bids_since(first_recent_slot),

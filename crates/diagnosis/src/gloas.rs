@@ -2,11 +2,25 @@
 
 mod advice;
 mod gaps;
+mod line;
 
+use cluster::Network;
 use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, Spec};
 
 pub use self::gaps::{ExecutionProblem, Gap, GapKinds, Grade, Party, TestAnswer};
+pub use self::line::{ForkReadiness, fork_line};
 use crate::words::Advice;
+
+/// The announced first epochs of Gloas. A fork can be postponed, so they serve only for warnings, and never for signing.
+const ANNOUNCED: [(&str, Epoch); 2] = [("mainnet", Epoch(505_600)), ("hoodi", Epoch(143_616))];
+
+/// The advice for beacon nodes that lack the announced date.
+pub fn announcement_missed() -> Advice {
+    Advice::new(
+        "the beacon node has not scheduled Gloas for the announced date, and cannot follow the chain across the fork",
+        "update every beacon node and its execution client, unless the fork has been postponed",
+    )
+}
 
 /// The advice for a node that takes builders' blocks and knows no builder to ask.
 pub fn builders_unlisted() -> Advice {
@@ -24,13 +38,61 @@ pub fn first_epoch(spec: &Spec) -> Option<Epoch> {
 
 /// When Gloas begins or has begun, in Unix seconds. `None` if the chain has not scheduled it.
 pub fn begins(spec: &Spec) -> Option<u64> {
+    Some(start_of(spec, first_epoch(spec)?))
+}
+
+/// The announced start of Gloas in Unix seconds, if this configuration has no date for it, or an earlier one that was withdrawn. A later
+/// date is taken for a postponement.
+pub fn missed_announcement(spec: &Spec) -> Option<u64> {
+    let network = public_network(spec)?;
+    let (_, announced) = ANNOUNCED.into_iter().find(|(name, _)| *name == network.name)?;
+    if first_epoch(spec).is_some_and(|scheduled| scheduled >= announced) {
+        return None;
+    }
+    Some(start_of(spec, announced))
+}
+
+/// The public network of this configuration. `None` for a local chain, also if it borrows the fork version of a public one.
+pub fn public_network(spec: &Spec) -> Option<Network> {
+    let network = Network::from_fork_version(spec.genesis.genesis_fork_version);
+    network.filter(|network| network.genesis_time == spec.genesis.genesis_time)
+}
+
+fn start_of(spec: &Spec, epoch: Epoch) -> u64 {
     let epoch_ms = spec.slots_per_epoch.saturating_mul(spec.slot_duration_ms);
-    Some(spec.genesis.genesis_time.saturating_add(first_epoch(spec)?.0.saturating_mul(epoch_ms) / 1_000))
+    spec.genesis.genesis_time.saturating_add(epoch.0.saturating_mul(epoch_ms) / 1_000)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_public_network_without_the_announced_date_or_a_later_one_has_missed_it() {
+        for (name, is_public, epoch, expected) in [
+            ("mainnet", true, FAR_FUTURE_EPOCH.0, Some(1_800_974_423)),
+            ("mainnet", true, 505_600, None),
+            ("mainnet", true, 510_000, None),
+            ("mainnet", false, FAR_FUTURE_EPOCH.0, None),
+            ("hoodi", true, 132_352, Some(1_797_361_944)),
+            ("hoodi", true, 143_616, None),
+            ("gnosis", true, FAR_FUTURE_EPOCH.0, None),
+        ] {
+            let network = Network::from_name(name).expect("it is known");
+            let genesis = eth::Genesis {
+                genesis_time: if is_public { network.genesis_time } else { 7 },
+                genesis_validators_root: eth::Root::ZERO,
+                genesis_fork_version: network.genesis_fork_version,
+            };
+            let mut spec = Spec::local(eth::Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+            spec.forks
+                .iter_mut()
+                .find(|scheduled| scheduled.fork == Fork::Gloas)
+                .expect("it is known")
+                .epoch = Epoch(epoch);
+            assert_eq!(missed_announcement(&spec), expected, "{name} at {epoch}");
+        }
+    }
 
     #[test]
     fn the_fork_begins_with_its_epoch() {

@@ -13,6 +13,7 @@ use cluster::words::{count, duration};
 use crate::explanation::readiness_text;
 use crate::facts::{Facts, OpenedKeystores, Wait};
 use crate::findings::{self, bottleneck, sum};
+use crate::gloas::fork_line;
 use crate::nodes::{Nodes, in_words, is_unmet};
 use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict};
@@ -53,6 +54,9 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     };
     let mut lines = lines(facts, &margin, &nodes, &troubles);
     lines.retain(|line| *line != title);
+    let gloas = findings::fork_readiness(facts);
+    lines.push(fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas));
+
     // Commands of earlier releases add the approvals and the backup themselves.
     let advised = troubles
         .iter()
@@ -69,6 +73,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         nodes: nodes.all,
         troubles,
         tasks: Some(tasks),
+        gloas,
     }
 }
 

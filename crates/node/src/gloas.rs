@@ -79,6 +79,8 @@ where
     let asks_beacon_node = matches!(test, GloasTest::BeaconNode(_) | GloasTest::BuilderKeys);
     let epochs = if asks_beacon_node { BEACON_NODE_EPOCHS } else { OTHER_EPOCHS };
     let mut schedule = Schedule::new(epochs * chain.config.spec.slots_per_epoch);
+    chain.config.status.update(|state| state.gloas.expect(test));
+
     loop {
         let slot = chain.quiet_moment().await;
         if !schedule.is_due(slot, signs()) {

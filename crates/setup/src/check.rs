@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use cluster::words::count;
 use diagnosis::Readiness;
-use diagnosis::gloas::Gap;
+use diagnosis::gloas::{ForkReadiness, Gap, Grade};
 use net::PeerAddress;
 use signer::RemoteSignerConfig;
 use store::cluster_files::{Membership, MembershipConfig};
@@ -103,6 +103,9 @@ pub struct Finding {
     pub verdict: Verdict,
     /// What was seen, and if it is not good, what to do.
     pub text: String,
+    /// Whether it shows a condition for Gloas to be unmet or unknown.
+    #[serde(skip)]
+    pub gloas_gap: Option<Grade>,
 }
 
 /// How something is.
@@ -122,7 +125,7 @@ pub enum Verdict {
 
 impl Finding {
     fn new(subject: impl Into<String>, verdict: Verdict, text: impl Into<String>) -> Finding {
-        Finding { subject: subject.into(), verdict, text: text.into() }
+        Finding { subject: subject.into(), verdict, text: text.into(), gloas_gap: None }
     }
 
     fn good(subject: impl Into<String>, text: impl Into<String>) -> Finding {
@@ -132,7 +135,17 @@ impl Finding {
     /// A party that is not known to be ready for Gloas is never good.
     fn with_gap(self, gap: Option<Gap>) -> Finding {
         let Some(gap) = gap else { return self };
-        Finding::new(self.subject, self.verdict.max(Verdict::Poor), format!("{}. {}", self.text, gap.text()))
+        let text = format!("{}. {}", self.text, gap.text());
+        Finding { verdict: self.verdict.max(Verdict::Poor), text, gloas_gap: Some(gap.grade()), ..self }
+    }
+
+    fn of_gloas(grade: Grade, text: impl Into<String>) -> Finding {
+        Finding { gloas_gap: Some(grade), ..Finding::new("Gloas", Verdict::Poor, text) }
+    }
+
+    /// A party that fails its examination has not been tested for Gloas.
+    fn leaving_gloas_untested(self) -> Finding {
+        Finding { gloas_gap: Some(Grade::Unknown), ..self }
     }
 
     fn of<T>(
@@ -184,6 +197,9 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(builders::check(config, &clients, spec.as_ref(), node).await);
     findings.extend(gloas::check(config, spec.as_ref(), node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
+    let of_node = node.map_or(ForkReadiness::Ready, |node| node.status.verdict.gloas);
+    findings.push(gloas::summary(spec.as_ref(), &findings, of_node));
+
     // Such a node has opened no port and met no peer yet.
     if node.is_some_and(|node| node.is(Readiness::SharesPending))
         && let Some(title) = crate::monitoring::fetch_title(config.monitoring_address).await
@@ -219,8 +235,10 @@ async fn without_cluster(config: &Config, verdict: Verdict, why: String) -> Vec<
     findings.extend(disk::check_nearest(config.files.data.ledger()));
     findings.push(Finding::new("cluster files", verdict, why));
     findings.extend(network::proxy());
-    findings.extend(upstream::check(config, None).await.2);
+    let (spec, _, upstream) = upstream::check(config, None).await;
+    findings.extend(upstream);
     findings.extend(builders::check(config, &[], None, None).await);
+    findings.push(gloas::summary(spec.as_ref(), &findings, ForkReadiness::Untested));
     findings.push(network::port(config, None));
     findings
 }

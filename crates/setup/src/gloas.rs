@@ -4,10 +4,9 @@
 use std::collections::BTreeSet;
 
 use beacon::{Client, Problem};
-use cluster::Network;
 use cluster::builders::{Builder, BuilderList};
 use custody::Signer as _;
-use diagnosis::gloas::{ExecutionProblem, Gap, TestAnswer, first_epoch};
+use diagnosis::gloas::{ExecutionProblem, Gap, TestAnswer, first_epoch, public_network};
 use eth::{Address, PublicKeyBytes, Slot, Spec};
 use https::execution::Rpc;
 use https::web;
@@ -168,12 +167,6 @@ pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, sp
         return gap(ExecutionProblem::NotOn(network.name.to_string()));
     }
     None
-}
-
-/// The public network of this configuration. `None` for a local chain, also if it borrows the fork version of a public one.
-pub fn public_network(spec: &Spec) -> Option<Network> {
-    let network = Network::from_fork_version(spec.genesis.genesis_fork_version);
-    network.filter(|network| network.genesis_time == spec.genesis.genesis_time)
 }
 
 fn quantity(text: &str) -> Option<u128> {

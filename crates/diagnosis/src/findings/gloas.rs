@@ -5,12 +5,19 @@ use std::collections::BTreeSet;
 use cluster::utc_time;
 
 use crate::facts::Facts;
-use crate::gloas::{Gap, GapKinds, Grade, Party, builders_unlisted};
+use crate::gloas::{ForkReadiness, Gap, GapKinds, Grade, Party, announcement_missed, builders_unlisted};
 use crate::status::{Finding, Level, Subject};
 use crate::words::Advice;
 
-/// One finding for each cause, from the day on which the beacon nodes schedule the fork.
+/// One finding for each cause, from the day on which the fork is announced or scheduled.
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    if let Some(announced) = facts.gloas_announced {
+        let title = format!("The beacon node lacks the Gloas fork of {}", utc_time(announced));
+        let Advice { cause, step } = announcement_missed();
+        let consequence = "This node does no duty from the fork on.";
+        return vec![Finding::new(Subject::Gloas, Level::Poor, &title, consequence, &step).because(&cause)];
+    }
+
     let Some(begins) = facts.gloas_begins else { return Vec::new() };
     let title = if facts.now < begins {
         format!("The cluster can lose fees from the Gloas fork on, which begins at {}", utc_time(begins))
@@ -24,9 +31,40 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     causes(facts).iter().map(finding).collect()
 }
 
+/// The worst of what this node's tests and its peers' reports show.
+pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
+    if facts.gloas_announced.is_some() {
+        return ForkReadiness::NotReady;
+    }
+    if facts.gloas_begins.is_none() {
+        return ForkReadiness::Untested;
+    }
+    if !causes_in_cluster(facts).is_empty() {
+        return ForkReadiness::NotReady;
+    }
+
+    let own = GapKinds::of(&facts.gloas_gaps);
+    let mut worst = if facts.has_passed_gloas_tests { ForkReadiness::Ready } else { ForkReadiness::Untested };
+    for (party, grade) in GapKinds::all() {
+        if own.has(party, grade)
+            || facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(party, grade))
+        {
+            worst = worst.max(grade.into());
+        }
+    }
+    worst
+}
+
 fn causes(facts: &Facts) -> Vec<Advice> {
     let mut causes: Vec<Advice> = facts.gloas_gaps.iter().map(Gap::advice).collect();
     causes.extend(gaps_of_peers(facts));
+    causes.extend(causes_in_cluster(facts));
+    causes
+}
+
+/// What the operators have to settle together.
+fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
+    let mut causes = Vec::new();
     if let Some(operators) = facts.operators(|node| node.lacks_gloas && node.is_connected) {
         causes.push(Advice::new(
             format!("the beacon nodes of {operators} have not scheduled Gloas for the same epoch"),

@@ -23,14 +23,24 @@ pub enum GloasTest {
     ExecutionClient,
 }
 
-/// The gaps that each test has found last.
+/// The gaps that each test has found last. `None` stands for a test that has no result yet.
 #[derive(Debug, Default)]
-pub struct GloasResults(BTreeMap<GloasTest, Vec<Gap>>);
+pub struct GloasResults(BTreeMap<GloasTest, Option<Vec<Gap>>>);
 
 impl GloasResults {
+    /// Notes that a test has no result yet.
+    pub fn expect(&mut self, test: GloasTest) {
+        self.0.insert(test, None);
+    }
+
+    /// Whether every test has run, and has found no gap.
+    pub fn have_all_passed(&self) -> bool {
+        !self.0.is_empty() && self.0.values().all(|gaps| gaps.as_ref().is_some_and(Vec::is_empty))
+    }
+
     /// Replaces a test's result, and returns the former one.
     pub fn replace(&mut self, test: GloasTest, gaps: &[Gap]) -> Vec<Gap> {
-        self.0.insert(test, gaps.to_vec()).unwrap_or_default()
+        self.0.insert(test, Some(gaps.to_vec())).flatten().unwrap_or_default()
     }
 
     /// The gaps on which the operator can act. A beacon node that `is_failing` has a trouble of its own, which also explains why it cannot be tested.
@@ -38,9 +48,30 @@ impl GloasResults {
         let mut shown = Vec::new();
         for (test, gaps) in &self.0 {
             let is_explained = matches!(test, GloasTest::BeaconNode(position) if is_failing(*position));
-            shown.extend(gaps.iter().filter(|gap| gap.grade() == Grade::Unmet || !is_explained).cloned());
+            shown.extend(
+                gaps.iter().flatten().filter(|gap| gap.grade() == Grade::Unmet || !is_explained).cloned(),
+            );
         }
         shown.retain(|gap| !gap.is_inconclusive());
         shown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_that_is_awaited_or_has_shown_nothing_has_not_passed_and_is_no_trouble() {
+        let mut results = GloasResults::default();
+        assert!(!results.have_all_passed());
+        results.replace(GloasTest::ExecutionClient, &[]);
+        results.expect(GloasTest::BeaconNode(0));
+        assert!(!results.have_all_passed());
+
+        results.replace(GloasTest::BeaconNode(0), &[Gap::BeaconNodeRefusesTest("a".to_owned())]);
+        assert!(!results.have_all_passed() && results.gaps(|_| false).is_empty());
+        results.replace(GloasTest::BeaconNode(0), &[]);
+        assert!(results.have_all_passed());
     }
 }

@@ -31,6 +31,8 @@ pub struct Verdict {
     pub troubles: Vec<Finding>,
     /// What waits for the operator although nothing is wrong, such as an approval or a backup. `None` up to release 0.5.0.
     pub tasks: Option<Vec<Finding>>,
+    /// The readiness for Gloas, which the last fact has in words. A node up to release 0.6.0 does not tell, and counts as untested.
+    pub gloas: crate::gloas::ForkReadiness,
 }
 
 impl Verdict {

@@ -106,6 +106,41 @@ fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_sc
 }
 
 #[test]
+fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
+    let line = |plant: Plant| {
+        let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
+        plant(&mut facts);
+        diagnose(&facts).facts.pop().expect("a line").replace(&utc_time(FORK_S), "DATE")
+    };
+    assert_eq!(line(|_| ()), "Gloas begins at DATE: ready, as far as this node can test");
+    assert_eq!(line(|facts| facts.now = FORK_S), "Gloas began at DATE: ready, as far as this node can test");
+    assert_eq!(line(|facts| facts.has_passed_gloas_tests = false), "Gloas begins at DATE: untested in part");
+    assert_eq!(
+        line(|facts| facts.gloas_gaps = vec![Gap::ClientSilent]),
+        "Gloas begins at DATE: untested in part"
+    );
+    assert_eq!(
+        line(|facts| facts.gloas_gaps = vec![Gap::NoExecutionClient]),
+        "Gloas begins at DATE: not ready"
+    );
+    assert_eq!(
+        line(|facts| facts.gloas_announced = facts.gloas_begins.take()),
+        "Gloas is announced for DATE: not ready"
+    );
+    assert_eq!(line(|facts| facts.gloas_begins = None), "Gloas has no date on this chain: untested");
+    for (plant, words) in GLOAS_CAUSES {
+        assert!(!line(plant).contains(": ready"), "{words}");
+    }
+}
+
+#[test]
+fn a_forgotten_fork_is_a_trouble_of_a_node_that_goes_on_working() {
+    let verdict = diagnose(&Facts { gloas_announced: Some(FORK_S), ..healthy(4) });
+    assert!(verdict.has(Subject::Gloas));
+    assert_eq!((verdict.level, verdict.is_working), (Level::Poor, Some(true)));
+}
+
+#[test]
 fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
     let cases: [(Plant, ChangeKind); 6] = [
         (|facts| facts.are_builders_unlisted = true, ChangeKind::Builders),

@@ -38,7 +38,11 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
         serde_json::json!({
             "level": "poor", "title": margin, "detail": "1 of 1 validator is active, 1 of 1 attestation done",
             "state": "working", "is_working": true,
-            "facts": ["Operator 2 is not connected", "1 of 1 validator is active", "1 of 1 attestation succeeded in the last epochs"],
+            "facts": [
+                "Operator 2 is not connected", "1 of 1 validator is active", "1 of 1 attestation succeeded in the last epochs",
+                "Gloas has no date on this chain: untested",
+            ],
+            "gloas": "untested",
             "advice": [remedy],
             "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
             "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is not connected")],

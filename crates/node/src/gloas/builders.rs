@@ -8,7 +8,7 @@ use diagnosis::gloas::{self, Gap};
 use diagnosis::observations::GloasTest;
 use earnings::{Fee, Reader};
 use futures::future::join_all;
-use setup::gloas::{BuilderKeys, ask_builder, public_network};
+use setup::gloas::{BuilderKeys, ask_builder};
 use store::clock::unix_now;
 use url::{Host, Url};
 
@@ -48,7 +48,7 @@ async fn test_answer(chain: &ChainClient, builder: Builder) -> Option<Gap> {
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
     let Some(address) = address else {
-        let network = public_network(&chain.config.spec)?.name;
+        let network = diagnosis::gloas::public_network(&chain.config.spec)?.name;
         return Some(Gap::BuilderWithoutAddress(name, network.to_string()));
     };
     // A sidecar's loopback address is one of the beacon node's machine.

@@ -26,6 +26,8 @@ pub(super) async fn watch(chain: &ChainClient) {
     let status = &chain.config.status;
     let started = chain.config.clock.now();
     let mut active_slots = 0;
+    status.update(|state| state.gloas.expect(GloasTest::ValidatorClient));
+
     loop {
         let now = chain.quiet_moment().await;
         if status.read(|state| state.validators.iter().any(|validator| validator.stage == Stage::Active)) {
@@ -42,13 +44,18 @@ pub(super) async fn watch(chain: &ChainClient) {
                 && started.0 <= spec.slot_start_ns(earliest)
         });
         let mut gaps = evidence.gaps(now, spec.slots_per_epoch);
-        let is_silent =
-            has_client && !evidence.has_sent_settings && active_slots > SILENT_EPOCHS * spec.slots_per_epoch;
+        let is_unseen = has_client && !evidence.has_sent_settings;
+        let is_silent = is_unseen && active_slots > SILENT_EPOCHS * spec.slots_per_epoch;
         drop(evidence);
         if is_silent && gaps.is_empty() && spec.fork_at(spec.epoch_of(now)) < Fork::Gloas {
             gaps.push(Gap::ClientSilent);
         }
-        status.note_gloas_gaps(GloasTest::ValidatorClient, &gaps);
+
+        if is_unseen && gaps.is_empty() {
+            status.update(|state| state.gloas.expect(GloasTest::ValidatorClient));
+        } else {
+            status.note_gloas_gaps(GloasTest::ValidatorClient, &gaps);
+        }
     }
 }
 

@@ -96,7 +96,7 @@ fn page(findings: &[Finding]) -> String {
     [title].into_iter().chain(parts).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
-fn line(Finding { subject, verdict, text }: &Finding) -> String {
+fn line(Finding { subject, verdict, text, .. }: &Finding) -> String {
     let verdict = match verdict {
         Verdict::Good => "good ",
         Verdict::Poor => "poor ",
@@ -119,6 +119,7 @@ mod tests {
             ("spec", Verdict::Good),
         ]
         .map(|(subject, verdict)| Finding {
+            gloas_gap: None,
             subject: subject.to_owned(),
             verdict,
             text: "seen".to_owned(),

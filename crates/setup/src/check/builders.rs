@@ -43,7 +43,7 @@ pub(super) async fn check(
     let is_unlisted = config.builder_api && !list.is_agreed() && config.own_builders.is_empty();
     // A running node names this in its verdict, together with what it knows of its peers.
     if is_unlisted && node.is_none() && spec.and_then(gloas::begins).is_some() {
-        findings.push(Finding::new("Gloas", Verdict::Poor, gloas::builders_unlisted().sentences()));
+        findings.push(Finding::of_gloas(gloas::Grade::Unmet, gloas::builders_unlisted().sentences()));
     }
     let asked = list.with_own(&config.own_builders);
     for own in &config.own_builders {
@@ -72,6 +72,7 @@ async fn ask(builder: &Builder, keys: &BuilderKeys) -> Option<Finding> {
     let began = Instant::now();
     let answer = ask_builder(&address).await;
     let took = began.elapsed();
+    let is_silent = answer.is_err();
     let (verdict, mut text) = match answer {
         Ok(()) if took < SLOW => {
             (Verdict::Good, format!("answers in {} ms; {}", took.as_millis(), trust(builder)))
@@ -92,7 +93,12 @@ async fn ask(builder: &Builder, keys: &BuilderKeys) -> Option<Finding> {
     if address.host_str().is_none_or(|host| host.as_bytes() != builder.data) {
         subject.push_str(&format!(" for {}", builder.name()));
     }
-    Some(Finding::new(subject, verdict, text).with_gap(keys.gap(builder)))
+
+    let mut finding = Finding::new(subject, verdict, text);
+    if is_silent {
+        finding = finding.leaving_gloas_untested();
+    }
+    Some(finding.with_gap(keys.gap(builder)))
 }
 
 fn trust(builder: &Builder) -> String {

@@ -126,7 +126,7 @@ mod tests {
         let findings = compare(&('a'..='z').zip(nodes).map(view).collect::<Vec<_>>(), Slot(now), 32);
         findings
             .iter()
-            .map(|Finding { subject, verdict, text }| format!("{verdict:?} {subject}: {text}"))
+            .map(|Finding { subject, verdict, text, .. }| format!("{verdict:?} {subject}: {text}"))
             .collect()
     }
 

@@ -55,7 +55,7 @@ pub(super) async fn check(config: &Config, membership: &Membership, spec: Option
     let covered = keys.collect::<BTreeSet<_>>().len();
     let all = membership.lock.validators.len();
     let finding = |(subject, shares): (&str, Shares)| match shares {
-        Err(why) => Finding::new(subject, Verdict::Wrong, why),
+        Err(why) => Finding::new(subject, Verdict::Wrong, why).leaving_gloas_untested(),
         Ok(Examined { keys, how, gloas_gap }) => {
             let (verdict, remedy) = match keys.len() {
                 0 => (Verdict::Wrong, ": give it the keystores of this node"),

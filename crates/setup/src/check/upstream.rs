@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
-use diagnosis::gloas::first_epoch;
+use diagnosis::gloas::{Grade, announcement_missed, first_epoch, missed_announcement};
 use eth::{Spec, Version};
 use futures::future::join_all;
 use prometheus_client::registry::Registry;
@@ -52,13 +52,19 @@ pub(super) async fn check(
     let (answering, findings): (Vec<_>, Vec<_>) = join_all(examined).await.into_iter().unzip();
     let (specs, clients): (Vec<_>, Vec<_>) = answering.into_iter().flatten().unzip();
     // If the first beacon node is outdated, the other parties still have to be tested for Gloas.
-    let spec = specs.iter().find(|spec| first_epoch(spec).is_some()).or(specs.first()).cloned();
+    let spec = specs
+        .iter()
+        .find(|spec| first_epoch(spec).is_some() && missed_announcement(spec).is_none())
+        .or(specs.first())
+        .cloned();
     let mut findings = findings.concat();
     if let Some(spec) = &spec {
         findings.extend(chain_views::check(&clients, spec).await);
         let gaps = join_all(clients.iter().map(|client| test_beacon_node(client, 0, spec))).await;
-        findings
-            .extend(gaps.into_iter().flatten().map(|gap| Finding::new("Gloas", Verdict::Poor, gap.text())));
+        findings.extend(gaps.into_iter().flatten().map(|gap| Finding::of_gloas(gap.grade(), gap.text())));
+        if missed_announcement(spec).is_some() {
+            findings.push(Finding::of_gloas(Grade::Unmet, announcement_missed().sentences()));
+        }
     }
     (spec, clients, findings)
 }
@@ -68,7 +74,12 @@ async fn examine(client: &Client) -> (Option<Spec>, Vec<Finding>) {
     let subject = format!("beacon node {name}");
     let spec = match client.spec().await {
         Ok(spec) => spec,
-        Err(error) => return (None, vec![Finding::new(subject, Verdict::Wrong, error.to_string())]),
+        Err(error) => {
+            return (
+                None,
+                vec![Finding::new(subject, Verdict::Wrong, error.to_string()).leaving_gloas_untested()],
+            );
+        }
     };
     let network = cluster::Network::from_fork_version(spec.genesis.genesis_fork_version);
     let network = network.map_or_else(|| spec.config_name.clone(), |network| network.name.into_owned());

@@ -64,5 +64,5 @@ pub(in crate::command) async fn check_exit_files(node: &NodeFiles, endpoints: En
             ),
         ),
     };
-    Some(Finding { subject: "exit files".to_owned(), verdict, text })
+    Some(Finding { subject: "exit files".to_owned(), verdict, text, gloas_gap: None })
 }
