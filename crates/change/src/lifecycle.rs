@@ -71,6 +71,8 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
+    /// How often the restart has made way for a proposal.
+    left_to_blocks: usize,
     /// Whether the node has already asked its peers if they can sign. The node asks once per turn.
     has_asked: bool,
 }
@@ -371,8 +373,15 @@ impl Lifecycle {
         if !may_schedule {
             return false;
         }
-        let mut turn = self.turn.unwrap_or(Turn { slot: next_own_slot, postponements: 0, has_asked: false });
-        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, facts, step);
+        let mut turn = self.turn.unwrap_or(Turn {
+            slot: next_own_slot,
+            postponements: 0,
+            left_to_blocks: 0,
+            has_asked: false,
+        });
+        // The whole epoch is this node's turn.
+        let next_try = Slot(self.spec.slot_at_ns(facts.now.0).0 + 1);
+        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, next_try, facts, step);
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
@@ -389,7 +398,8 @@ impl Lifecycle {
         let nodes = facts.operators.len();
         let now = self.spec.slot_at_ns(facts.now.0);
         let next_own_slot = switch::own_slot(self.me, nodes, now);
-        let mut first_turn = Turn { slot: next_own_slot, postponements: 0, has_asked: false };
+        let mut first_turn =
+            Turn { slot: next_own_slot, postponements: 0, left_to_blocks: 0, has_asked: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
             // The cluster cannot reach the threshold without this node, even if all peers are up. Postponing cannot help, so mark all
@@ -398,7 +408,7 @@ impl Lifecycle {
         }
         // Keep the turn that an earlier call has planned, if there is one.
         let mut turn = self.restart.unwrap_or(first_turn);
-        let is_due = self.poll_turn(&mut turn, next_own_slot, facts, step);
+        let is_due = self.poll_turn(&mut turn, next_own_slot, next_own_slot, facts, step);
         if is_due {
             step.actions.push(Action::Restart);
         }
@@ -409,8 +419,16 @@ impl Lifecycle {
     /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, schedules the next check in
     /// `step.wake`.
     ///
-    /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times.
-    fn poll_turn(&self, turn: &mut Turn, later_slot: Slot, facts: &Facts<'_>, step: &mut Step) -> bool {
+    /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times. If it
+    /// would meet a proposal, it moves to `next_try`.
+    fn poll_turn(
+        &self,
+        turn: &mut Turn,
+        later_slot: Slot,
+        next_try: Slot,
+        facts: &Facts<'_>,
+        step: &mut Step,
+    ) -> bool {
         let has_slot_begun = poll_deadline(self.spec.slot_start_ns(turn.slot), facts, step);
         if !has_slot_begun {
             return false;
@@ -425,7 +443,15 @@ impl Lifecycle {
             return false;
         }
         if self.is_needed_for_threshold(facts) && turn.postponements < MAX_POSTPONEMENTS {
-            *turn = Turn { slot: later_slot, postponements: turn.postponements + 1, has_asked: false };
+            *turn =
+                Turn { slot: later_slot, postponements: turn.postponements + 1, has_asked: false, ..*turn };
+            return false;
+        }
+        if switch::restart_meets_proposal(self.spec.slot_at_ns(facts.now.0), facts.proposals)
+            && turn.left_to_blocks < switch::MAX_TURNS_LEFT_TO_BLOCKS
+        {
+            *turn =
+                Turn { slot: next_try, left_to_blocks: turn.left_to_blocks + 1, has_asked: false, ..*turn };
             return false;
         }
         true

@@ -1,11 +1,15 @@
 //! Decides when a node switches to its next cluster lock, and how the switch changes the node's files
 //! (docs/decisions/0019-a-change-is-a-restart.md).
 
+mod fork_restart;
 mod operations;
+
+use std::collections::BTreeSet;
 
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 
+pub use self::fork_restart::ForkRestart;
 pub use self::operations::{Operation, Plan};
 pub use crate::node_state::UnusedShares;
 
@@ -16,6 +20,15 @@ const CEREMONY_WAIT_EPOCHS: u64 = 10;
 /// The maximum number of times that a node postpones its restart. A node postpones it when too few other nodes can sign. Without this
 /// limit, a dead peer would block a change for ever.
 pub const MAX_POSTPONEMENTS: usize = 2;
+
+/// A node passes over at most so many turns for the sake of proposals. On a test network all blocks may be the cluster's.
+pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
+
+/// Whether a restart at the end of this slot could cost one of the cluster's `proposals`. A restarted node does not vote in the slot in
+/// which it starts, and a slow one starts a slot later.
+pub fn restart_meets_proposal(slot: Slot, proposals: &BTreeSet<Slot>) -> bool {
+    proposals.range(Slot(slot.0 + 1)..=Slot(slot.0 + 2)).next().is_some()
+}
 
 /// Whether pending exits are carried over to the new key shares. To carry an exit over, the node signs it again with the new shares.
 ///

@@ -15,7 +15,7 @@ use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
 /// The engine requests the next epoch's duties in this many last slots of an epoch. If the next epoch is of Gloas or later, the engine
-/// requests them a whole epoch ahead, because builders need the proposer preferences early.
+/// requests them nearly an epoch ahead, because builders need the proposer preferences early.
 const AHEAD_SLOTS: u64 = 2;
 
 /// After this many slots without a head event the engine requests the duties again, because it would not notice a reorganisation.
@@ -45,6 +45,8 @@ pub(crate) struct Schedule {
     /// reason to expect another response.
     asked: BTreeMap<Epoch, Time>,
     retries: Retries,
+    /// The epoch for whose duties a validator client has lately waited.
+    demanded: Option<Epoch>,
     head: Option<Head>,
     /// The latest block that was a verified head before the attestations of its slot were due.
     timely: Option<Root>,
@@ -170,6 +172,7 @@ impl Schedule {
         if are_stale {
             self.retries.no_later_than(duties.epoch, due);
         }
+        self.demanded.take_if(|epoch| *epoch == duties.epoch);
         self.validators = duties.validators;
         let mut resolved = Resolved {
             attester_dependent_root: duties.attester_dependent_root,
@@ -325,22 +328,15 @@ impl Schedule {
     pub(crate) fn wanted(&mut self, window: &Window, now: Time) -> Vec<Epoch> {
         let slot = window.slot_at(now);
         let epoch = window.spec().epoch_of(slot);
-        let next_slot = window.spec().first_slot(Epoch(epoch.0 + 1));
-        let ahead_slots =
-            if is_since_gloas(window, next_slot) { window.spec().slots_per_epoch } else { AHEAD_SLOTS };
-        let last_slots = next_slot.0.saturating_sub(ahead_slots);
         let mut wanted = Vec::new();
         if self.is_stale(window, epoch, slot) {
             wanted.push(epoch);
         }
-        let next = Epoch(epoch.0 + 1);
-        let next_is_missing = self
-            .epochs
-            .get(&next)
-            .is_none_or(|resolved| self.needs_resolving(resolved, slot) || self.is_unwatched(resolved, slot));
-        if slot.0 >= last_slots && next_is_missing {
-            wanted.push(next);
+        let is_before_genesis = now < window.slot_start(Slot(0));
+        if self.next_epochs_request(window, slot).is_some_and(|due| due <= now || is_before_genesis) {
+            wanted.push(Epoch(epoch.0 + 1));
         }
+
         let this_slot = window.began(now);
         wanted.retain(|epoch| self.asked.get(epoch).is_none_or(|asked| *asked < this_slot));
         wanted.extend(self.retries.due(epoch, now));
@@ -351,6 +347,53 @@ impl Schedule {
             self.retries.note_request(*epoch);
         }
         wanted
+    }
+
+    /// Notes that a validator client has signed for a proposal of this slot. The beacon node has told it the proposers, so a request for
+    /// the same gains nothing by waiting.
+    pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
+        if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
+            self.demanded = Some(window.spec().epoch_of(slot));
+            self.quiet_until = None;
+        }
+    }
+
+    /// When the next epoch's duties are to be requested in this slot, if at all. A beacon node may need seconds for them, and build no
+    /// block meanwhile. So the request keeps away from the cluster's proposals, as far as the remaining time allows.
+    fn next_epochs_request(&self, window: &Window, slot: Slot) -> Option<Time> {
+        let next = Epoch(window.spec().epoch_of(slot).0 + 1);
+        let is_missing = self
+            .epochs
+            .get(&next)
+            .is_none_or(|resolved| self.needs_resolving(resolved, slot) || self.is_unwatched(resolved, slot));
+        if !is_missing {
+            return None;
+        }
+
+        if self.demanded == Some(next) {
+            return Some(window.slot_start(slot));
+        }
+
+        let first_slot = window.spec().first_slot(next);
+        let slots_left = first_slot.0.saturating_sub(slot.0);
+        let proposes_now = self.proposer(window, slot).is_some();
+        if slots_left <= AHEAD_SLOTS {
+            // The last slot cannot wait, because the next epoch's sync committee signs in it.
+            if proposes_now && slots_left > 1 {
+                return Some(window.due(Duty::new(slot, DutyKind::Attester)));
+            }
+            return Some(window.slot_start(slot));
+        }
+        if !is_since_gloas(window, first_slot) {
+            return None;
+        }
+
+        // On a test network all blocks may be the cluster's, and no better slot comes.
+        let precedes_proposal = |slot: u64| self.proposer(window, Slot(slot + 1)).is_some();
+        if precedes_proposal(slot.0) && !(slot.0..first_slot.0 - AHEAD_SLOTS).all(precedes_proposal) {
+            return None;
+        }
+        Some(Time(window.spec().quiet_moment_ns(slot)))
     }
 
     /// Whether the duties must be requested again: they are incomplete, or a reorganisation changed them or would go unnoticed. For a
@@ -489,7 +532,10 @@ impl Schedule {
         let duties =
             KINDS.map(|kind| Duty::new(current, kind)).into_iter().chain([registration(window, current)]);
         let waiting = duties.filter(|duty| self.is_to_begin(window, *duty));
-        let events = waiting.map(|duty| self.latest_begin(window, duty)).chain(self.retries.next());
+        let events = waiting
+            .map(|duty| self.latest_begin(window, duty))
+            .chain(self.retries.next())
+            .chain(self.next_epochs_request(window, current));
         events.filter(|at| now < *at).fold(next_slot, Time::min)
     }
 

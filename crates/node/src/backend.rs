@@ -28,6 +28,9 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// How long a request for attestation data waits when no validator of the cluster attests in the slot.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
+/// How long signed requests to builders wait for the engine to learn the proposers.
+const PROPOSERS_PATIENCE: Duration = Duration::from_secs(2);
+
 /// A request to the engine, and the channel for its answer.
 pub(crate) enum EngineRequest {
     Question(Question, oneshot::Sender<Answer>),
@@ -370,7 +373,19 @@ impl Backend for EngineBackend {
         &self,
         items: Vec<SignedBuilderRequestAuth>,
     ) -> Vec<Result<(), ApiError>> {
-        let results = self.submit(items.len(), Submission::BuilderRequests(items.clone())).await;
+        // A client may know the next epoch's proposers first. The engine then fetches them, and the client might not try again.
+        let give_up_at = tokio::time::Instant::now() + PROPOSERS_PATIENCE;
+        let results = loop {
+            let results = self.submit(items.len(), Submission::BuilderRequests(items.clone())).await;
+            let is_early = results.iter().any(|result| {
+                result.as_ref().is_err_and(|error| error.reason == Reason::DutiesUnknown.code())
+            });
+            if !is_early || tokio::time::Instant::now() >= give_up_at {
+                break results;
+            }
+            tokio::time::sleep(PROPOSERS_PATIENCE / 20).await;
+        };
+
         if let Some(chain) = &self.chain {
             for item in without_wrong_signatures(&items, &results) {
                 chain.note_client_builder_request(&item.message);

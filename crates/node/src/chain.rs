@@ -18,6 +18,7 @@ pub(crate) mod pace;
 mod parts;
 pub(crate) mod progress;
 mod publish;
+mod restart_turn;
 mod silence;
 mod slashings;
 mod subscriptions;

@@ -139,8 +139,15 @@ impl BeaconNodes {
         answers.into_iter().max().flatten()
     }
 
-    /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule.
-    pub(crate) async fn watch(self, mut chain: KnownChain, restart: RestartRequest, status: Arc<Status>) {
+    /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule. `wait_for_turn`
+    /// gets that schedule, and ends at the moment for the restart.
+    pub(crate) async fn watch<F: Future<Output = ()>>(
+        self,
+        mut chain: KnownChain,
+        restart: RestartRequest,
+        status: Arc<Status>,
+        wait_for_turn: impl Fn(Spec) -> F,
+    ) {
         let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut changed = 0;
@@ -173,6 +180,7 @@ impl BeaconNodes {
                     if main.iter().flatten().any(|told| chain.spec.require_same(told, epoch).is_ok()) {
                         self.store(KnownChain { spec, ..chain.clone() }).await;
                     }
+                    wait_for_turn(reported.clone()).await;
                     restart.request(RestartReason::Forks);
                 }
                 continue;

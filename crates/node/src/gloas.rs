@@ -19,6 +19,7 @@ use url::Url;
 
 use self::schedule::Schedule;
 use crate::chain::ChainClient;
+use crate::chain::pace::Pace;
 
 /// The epochs after which a passed test is repeated, if it asks a beacon node.
 const BEACON_NODE_EPOCHS: u64 = 8;
@@ -81,8 +82,9 @@ where
     let mut schedule = Schedule::new(epochs * chain.config.spec.slots_per_epoch);
     chain.config.status.update(|state| state.gloas.expect(test));
 
+    let mut pace = Pace::new(chain.clone());
     loop {
-        let slot = chain.quiet_moment().await;
+        let slot = pace.next_slot().await;
         if !schedule.is_due(slot, signs()) {
             continue;
         }

@@ -25,6 +25,8 @@ pub struct Facts<'a> {
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.
     pub is_idle: bool,
+    /// The coming slots in which the cluster proposes, as far as they are known.
+    pub proposals: &'a BTreeSet<eth::Slot>,
     /// The slashed validators that the engine knows of. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
     /// The last epoch in which this operator's key shares sign. `None` unless the operator is being removed.

@@ -27,6 +27,7 @@ struct Node {
     ends: Ends,
     operators: BTreeMap<PeerIndex, Operator>,
     slashed: BTreeSet<ValidatorIndex>,
+    proposals: BTreeSet<Slot>,
     leaves_after: Option<Epoch>,
 }
 
@@ -72,6 +73,7 @@ impl Node {
                 .map(|at| (PeerIndex(at), if at == 0 { Operator::default() } else { peer }))
                 .collect(),
             slashed: BTreeSet::new(),
+            proposals: BTreeSet::new(),
             leaves_after: None,
         }
     }
@@ -88,7 +90,7 @@ impl Node {
     }
 
     fn step(&mut self, now: Time) -> Step {
-        let Node { lifecycle, disk, ends, operators, slashed, leaves_after } = self;
+        let Node { lifecycle, disk, ends, operators, slashed, proposals, leaves_after } = self;
         lifecycle.step(&Facts {
             now,
             unix_s: 0,
@@ -96,6 +98,7 @@ impl Node {
             ends,
             operators,
             is_idle: false,
+            proposals,
             slashed,
             leaves_after: *leaves_after,
         })
@@ -300,6 +303,12 @@ fn operators_who_approve_at_once_restart_two_slots_apart_and_not_while_they_are_
     needed.operator(1).is_connected = false;
     assert_eq!(restart_slot(&mut needed, 98), Some(116), "two turns pass");
     assert_eq!(restart_slot(&mut approving(2, 4), 98), Some(100), "no later turn would be better");
+    for (proposals, threshold, expected) in
+        [(101..102, 3, 108), (102..103, 4, 108), (100..101, 3, 100), (0..200, 3, 116)]
+    {
+        let mut proposing = Node { proposals: proposals.map(Slot).collect(), ..approving(2, threshold) };
+        assert_eq!(restart_slot(&mut proposing, 98), Some(expected));
+    }
     let mut declining = approving(2, 3);
     assert_eq!(declining.step(quiet(98)).findings.waiting, Some(Waiting::Restart(Slot(100))));
     declining.disk.needs_restart = false;

@@ -18,6 +18,12 @@ impl Engine {
         submission: Submission,
         out: &mut Vec<Output>,
     ) {
+        if let Submission::BuilderRequests(items) = &submission {
+            for item in items {
+                self.schedule.note_clients_proposal(&self.window, item.message.slot);
+            }
+        }
+
         let view = self.view();
         let submitted: Vec<Result<Submitted, Reason>> = match &submission {
             Submission::Attestations(items) => {

@@ -35,6 +35,8 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) min_bid_gwei: u64,
     /// The block that this node would propose.
     pub(crate) alternative: Alternative,
+    /// Whether the local beacon node has answered without a usable block.
+    pub(crate) has_own_block_failed: bool,
     /// The payload to which the block's parent has committed, if a local beacon node has shown it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
     /// Whether an honest peer has accepted the block, or an honest leader has had its round in vain. A skipped block and a low
@@ -165,6 +167,11 @@ fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
 
 /// Judges the payload that a block builds on by what the local beacon nodes have told of its parent.
 fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+    // A payload that is present may have come too late to build on. Only a built block tells, so this node follows its peers.
+    if view.has_own_block_failed && view.is_seconded {
+        return Judgement::Accept;
+    }
+
     let is_own_block_awaited = matches!(view.alternative, Alternative::Awaited);
     let Some(payload) = view.parents_payload else {
         if is_own_block_awaited && !view.is_seconded {

@@ -76,6 +76,7 @@ impl Steps for Proposer {
             bid_gwei: proposed.agreement.bid_gwei(proposal),
             min_bid_gwei: view.config.min_bid_gwei,
             alternative: proposed.agreement.alternative(view.now),
+            has_own_block_failed: proposed.agreement.own.has_failed(),
             parents_payload: proposed.agreement.own.head_payloads.get(&proposal.parent_root()).copied(),
             is_lenient: proposed.is_late || proposed.is_vouched_for,
             is_late: proposed.is_late,

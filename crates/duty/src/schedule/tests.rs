@@ -124,7 +124,38 @@ fn without_head_events_the_next_epoch_of_gloas_is_asked_for_again() {
         schedule.resolve(&window, at(8, 100), duties(epoch, 1, &[8 * epoch]));
     }
     assert_eq!(schedule.wanted(&window, at(9, 0)), []);
-    assert_eq!(schedule.wanted(&window, at(10, 0)), [Epoch(1), Epoch(2)]);
+    assert_eq!(schedule.wanted(&window, at(10, 0)), [Epoch(1)]);
+    assert_eq!(schedule.wanted(&window, at(10, 10_000)), [Epoch(2)]);
+}
+
+#[test]
+fn the_request_for_the_next_epoch_keeps_away_from_proposals() {
+    let cases: [(Fork, u64, &[u64], Time); 8] = [
+        (Fork::Gloas, 8, &[], at(8, 10_000)),
+        (Fork::Gloas, 8, &[8], at(8, 10_000)),
+        (Fork::Gloas, 8, &[8, 9, 10], at(10, 10_000)),
+        (Fork::Gloas, 8, &[8, 9, 10, 11, 12, 13, 14, 15], at(8, 10_000)),
+        (Fork::Gloas, 14, &[], at(14, 0)),
+        (Fork::Gloas, 15, &[15], at(15, 0)),
+        (Fork::Fulu, 8, &[], at(14, 0)),
+        (Fork::Fulu, 8, &[14], at(14, 3_999)),
+    ];
+    for (fork, start, proposals, expected) in cases {
+        let window = window_of(fork);
+        let proposers = proposals.iter().map(|slot| ProposerSlot {
+            slot: Slot(*slot),
+            key: GroupKey(KEY),
+            validator: ValidatorIndex(3),
+        });
+        let mut now = at(start, 0);
+        let mut schedule = Schedule::default();
+        schedule.resolve(&window, now, EpochDuties { proposers: proposers.collect(), ..duties(1, 1, &[]) });
+
+        while !schedule.wanted(&window, now).contains(&Epoch(2)) {
+            now = schedule.next_event(&window, now);
+        }
+        assert_eq!(now, expected, "{fork} with proposals in {proposals:?}");
+    }
 }
 
 #[test]

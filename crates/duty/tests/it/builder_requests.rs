@@ -34,6 +34,19 @@ fn hand_in(node: &mut Node, key: &GroupKey, messages: &[BuilderRequestAuth]) -> 
 }
 
 #[test]
+fn a_client_that_knows_the_next_proposers_first_makes_the_node_fetch_them_at_once() {
+    let mut node = Node::started(&settings(), (2, 1_000), |config| config.spec = spec(Fork::Gloas));
+    let key = node.chain.proposer(SLOT).expect("one proposes in every fourth slot").key;
+    let asks_for_next_epoch =
+        |outputs: Outputs| outputs.0.iter().any(|output| matches!(output, Output::Resolve(eth::Epoch(1))));
+    assert!(!asks_for_next_epoch(node.resolve(0)));
+
+    assert!(asks_for_next_epoch(hand_in(&mut node, &key, &[request(b"one.example")])));
+    node.resolve(1);
+    assert_eq!(hand_in(&mut node, &key, &[request(b"one.example")]).received(), [Ok(())]);
+}
+
+#[test]
 fn each_builder_gets_a_proof_of_its_own() {
     let (mut node, key) = before(Fork::Gloas);
     let builders = [request(b"one.example"), request(b"other.example")];

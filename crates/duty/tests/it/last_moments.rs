@@ -65,13 +65,13 @@ fn every_kind_begins_when_the_specification_says_on_both_sides_of_a_fork() {
 
 /// Builders need the preferences of an epoch's proposers during the epoch before.
 #[test]
-fn the_duties_of_an_epoch_of_gloas_are_asked_for_a_whole_epoch_ahead() {
+fn the_duties_of_an_epoch_of_gloas_are_asked_for_at_a_quiet_moment_an_epoch_ahead() {
     let mut scene = Scene::started(Fork::Fulu, 8, forks_to_gloas_in_epoch_two);
     for epoch in [2, 3] {
         let is_asked = |scene: &Scene| {
             scene.outputs().any(|output| matches!(output, Output::Resolve(of) if of.0 == epoch))
         };
-        let ahead = scene.node.time((epoch - 1) * 8, 0);
+        let ahead = scene.node.time((epoch - 1) * 8, 10_000);
         scene.wake_through(just_before(ahead));
         assert!(!is_asked(&scene), "epoch {epoch}");
         scene.wake_through(ahead);

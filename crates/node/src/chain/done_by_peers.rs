@@ -71,7 +71,8 @@ impl ChainClient {
         let can_show = |OpenDuty { duty, .. }: &&OpenDuty| match duty.kind {
             DutyKind::Proposer => duty.slot == slot,
             DutyKind::SyncMessage => duty.slot.0 + 1 == slot.0,
-            DutyKind::Attester => duty.slot < slot,
+            // Committees can keep a beacon node busy for seconds, and the next block matters more than this report.
+            DutyKind::Attester => duty.slot < slot && !self.precedes_proposal(slot),
             _ => false,
         };
         let open: Vec<&OpenDuty> = open.iter().filter(can_show).collect();

@@ -1,7 +1,7 @@
 //! Whether published blocks, attestations and sync committee messages became part of the chain.
 //!
-//! Blocks are read only while something is awaited, and only in the last sixth of a slot: the slot's duties are done then, and the
-//! next head has not come. What a beacon node does not report stays unknown; it never counts as left out.
+//! Blocks are read only while something is awaited, and at the [`Pace`] of optional requests.
+//! What a beacon node does not report stays unknown; it never counts as left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -15,7 +15,7 @@ use eth::{Epoch, Root, Slot, ValidatorIndex};
 use parking_lot::MutexGuard;
 
 use super::ChainClient;
-use crate::config::OptionalRequests;
+use super::pace::{Effort, Pace, Withheld};
 
 /// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
 const SLOTS: u64 = 6;
@@ -69,40 +69,39 @@ impl ChainClient {
     /// Searches new blocks for the awaited attestations and sync committee messages, once a slot.
     pub(crate) async fn watch_inclusion(self) {
         let spec = &self.config.spec;
+        let mut pace = Pace::new(self.clone());
         loop {
-            let slot = self.quiet_moment().await;
+            let slot = pace.next_slot().await;
             // No block includes an attestation from before the previous epoch.
             let oldest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
             self.awaited().retain(|duty, _| duty.slot >= oldest);
             let Some(head) = *self.state.head.lock() else {
                 continue;
             };
-            let left_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - self.config.clock.now().0;
-            if left_ns > 0 && self.config.optional_requests != OptionalRequests::Off {
-                // The next slot goes on where the time ran out.
-                let left = Duration::from_nanos(left_ns.unsigned_abs());
-                let _ = tokio::time::timeout(left, self.search_before(head.slot)).await;
-            }
+            // After a pause, the search goes on where it has stopped.
+            let _ = self.search_before(head.slot, &mut pace).await;
         }
     }
 
     /// The head itself is not read: it is the block most likely to be replaced.
-    async fn search_before(&self, head: Slot) {
+    async fn search_before(&self, head: Slot, pace: &mut Pace) -> Result<(), Withheld> {
         for _ in 0..BLOCKS_A_SLOT {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
-            let Some(slot) = next.filter(|slot| *slot < head) else { return };
-            if let Err(error) = self.search(slot).await {
+            let Some(slot) = next.filter(|slot| *slot < head) else { break };
+            if let Err(error) = self.search(slot, pace).await? {
                 tracing::debug!(topic = "tracker", %slot, %error, "cannot tell which votes the block includes");
                 self.awaited().retain(|_, awaited| awaited.next != slot);
             }
         }
+        Ok(())
     }
 
-    async fn search(&self, slot: Slot) -> Result<(), String> {
-        let block = match self.config.client.contents_at(slot).await {
+    /// The inner error says why the beacon node cannot tell.
+    async fn search(&self, slot: Slot, pace: &mut Pace) -> Result<Result<(), String>, Withheld> {
+        let block = match pace.ask(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),
             AtSlot::Empty => None,
-            AtSlot::CannotTell(why) => return Err(why),
+            AtSlot::CannotTell(why) => return Ok(Err(why)),
         };
         let duties: Vec<Duty> = self
             .awaited()
@@ -112,7 +111,12 @@ impl ChainClient {
             .collect();
         for duty in duties {
             let voters = match &block {
-                Some(block) => self.voters(duty, block).await.map_err(|error| error.to_string())?,
+                // A vote that is left out stays awaited for two epochs, and must not use up the pace.
+                Some(block) if lacks_votes_for(block, duty) => Some(Vec::new()),
+                Some(block) => match pace.ask(Effort::Block, Box::pin(self.voters(duty, block))).await? {
+                    Ok(voters) => voters,
+                    Err(error) => return Ok(Err(error.to_string())),
+                },
                 None => None,
             };
             let mut all = self.awaited();
@@ -142,7 +146,7 @@ impl ChainClient {
                 all.remove(&duty);
             }
         }
-        Ok(())
+        Ok(Ok(()))
     }
 
     /// The validators whose attestations or sync committee messages for this duty the block includes. `None` if the beacon node's
@@ -178,8 +182,9 @@ impl ChainClient {
         let mut reorganisations_at_last_check = None;
         let mut is_on_chain = false;
         let mut is_in_doubt = false;
+        let mut pace = Pace::new(self.clone());
         while after < SLOTS || (is_in_doubt && after < SLOTS_IN_DOUBT) {
-            after = self.quiet_moment().await.0.saturating_sub(slot.0);
+            after = pace.next_slot().await.0.saturating_sub(slot.0);
             let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
             if after == 0 || (after < SLOTS && reorganisations_at_last_check == reorganisations) {
                 continue;
@@ -236,6 +241,12 @@ impl ChainClient {
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<Duty, Awaited>> {
         self.state.awaited.lock()
     }
+}
+
+/// Whether the duty is an attestation, and the block has no aggregate of its slot.
+fn lacks_votes_for(block: &Block, duty: Duty) -> bool {
+    duty.kind == DutyKind::Attester
+        && block.attestations().iter().all(|aggregate| aggregate.slot() != duty.slot)
 }
 
 #[cfg(test)]
@@ -304,7 +315,7 @@ mod tests {
     }
 
     async fn known_at(chain: &ChainClient, duty: Duty, head: u64) -> (usize, Option<Slot>, usize) {
-        chain.search_before(Slot(head)).await;
+        chain.search_before(Slot(head), &mut Pace::unlimited(chain.clone())).await.expect("nothing pauses");
         let mut known = None;
         chain.config.status.update(|state| {
             state.history.note_inclusion(duty, |it| known = Some((it.included, it.included_in, it.left_out)))

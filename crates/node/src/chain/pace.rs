@@ -30,7 +30,7 @@ const RECENT_EPOCHS: u64 = 2;
 pub(crate) enum Effort {
     /// It looks up a header or its checkpoints.
     Lookup,
-    /// It loads a whole block.
+    /// It loads a whole block, or the committees of its head's state.
     Block,
     /// It may have to load or compute a state of this epoch.
     State(Epoch),
@@ -117,10 +117,9 @@ impl Pace {
         loop {
             let slot = self.chain.quiet_moment().await;
             let next = Slot(slot.0 + 1);
-            let proposes = |slot| self.chain.state.proposals.lock().contains(&slot);
-            // The beacon node prepares the next epoch or the cluster's block then. On a test network all blocks may be the cluster's.
+            // The beacon node prepares the next epoch or the cluster's block then.
             let ends_epoch = spec.slots_per_epoch > 1 && next.0.is_multiple_of(spec.slots_per_epoch);
-            if ends_epoch || (proposes(next) && !proposes(slot)) {
+            if ends_epoch || self.chain.precedes_proposal(slot) {
                 continue;
             }
             self.left = EFFORT_A_SLOT;
@@ -225,6 +224,14 @@ impl Pace {
 
     fn now_ns(&self) -> i64 {
         self.chain.config.clock.now().0
+    }
+}
+
+impl ChainClient {
+    /// Whether the cluster's next block follows this slot. On a test network all blocks may be the cluster's, so only a row's first counts.
+    pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
+        let proposals = self.state.proposals.lock();
+        proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)
     }
 }
 

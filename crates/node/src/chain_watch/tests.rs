@@ -168,6 +168,7 @@ impl Scene {
             chain.clone(),
             RestartRequest::new(shutdown.clone(), shutdown.clone()),
             Arc::clone(&status),
+            |_| async {},
         );
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(watching));
         Ok(Started { client, chain, shutdown, status })

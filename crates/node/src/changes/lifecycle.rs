@@ -54,6 +54,7 @@ pub(super) async fn run(
             ends: &ends.borrow_and_update().clone(),
             operators: &context.heard.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
+            proposals: &context.chain.state.proposals.lock().clone(),
             slashed: &brake.borrow_and_update().slashed.clone(),
             leaves_after: *context.leaves_after.lock(),
         });

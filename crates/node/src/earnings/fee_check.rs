@@ -13,6 +13,7 @@ use https::execution::Rpc;
 
 use super::execution;
 use crate::chain::ChainClient;
+use crate::chain::pace::Pace;
 
 /// In how many slots a block is tried.
 const TRIES: usize = 8;
@@ -48,8 +49,9 @@ impl FeeCheck {
     /// Never returns.
     pub(crate) async fn run(self) {
         let mut open: BTreeMap<(Slot, Root), usize> = BTreeMap::new();
+        let mut pace = Pace::new(self.chain.clone());
         loop {
-            self.chain.quiet_moment().await;
+            pace.next_slot().await;
             let new = std::mem::take(&mut *self.chain.state.unchecked_blocks.lock());
             for (slot, block) in new {
                 if !self.is_checked(slot, block).await {

@@ -209,9 +209,12 @@ impl Parts<'_> {
         tasks.spawn("the task that publishes complete exits", chain.clone().watch_exits());
         tasks.spawn("the task that follows the gas limit schedule", chain.clone().watch_gas_limit_schedule());
         tasks.spawn("the task that follows the validators' stages", chain.clone().watch_validators(lock));
+        let turns = chain.clone();
         tasks.spawn(
             "the task that follows the fork schedule",
-            beacon_nodes.watch(known, self.restart.clone(), Arc::clone(&self.status)),
+            beacon_nodes.watch(known, self.restart.clone(), Arc::clone(&self.status), move |schedule| {
+                turns.clone().wait_for_restart(schedule)
+            }),
         );
         tasks.spawn(
             "the task that follows the execution node",

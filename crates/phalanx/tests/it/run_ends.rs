@@ -163,7 +163,8 @@ fn a_node_restarts_when_its_beacon_node_reports_another_fork_schedule() {
     let (url, told) = beacon_node::start_telling(spec.clone());
     let mut running = Running::start(&mut run_in(place.path(), &url));
     running.wait_for("the node is running");
-    let epoch = Epoch(beacon_node::current_epoch() + 1_000);
+    // A more distant fork would let the node wait for its turn.
+    let epoch = Epoch(beacon_node::current_epoch() + 2);
     spec.forks.push(ScheduledFork { epoch, version: Version([0x80, 0, 0x09, 0x10]), fork: Fork::Gloas });
     *told.lock().expect("the mock does not panic") = Some(spec);
     running.wait_for("reports another fork schedule than before");

@@ -68,6 +68,7 @@ impl World {
             ends,
             operators: &operators,
             is_idle: false,
+            proposals: &Default::default(),
             slashed: &brake.record().slashed,
             leaves_after: machine.disk.leaves_after,
         });

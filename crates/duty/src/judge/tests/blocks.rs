@@ -313,4 +313,21 @@ fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_ha
         };
         assert_eq!(situations.map(judge), judgements, "{hash}, present: {is_present:?}");
     }
+
+    for (is_seconded, judgement) in [(false, refuse), (true, accept)] {
+        let view = ProposerView {
+            fork: Fork::Gloas,
+            parents_payload: Some(crate::HeadPayload {
+                block: block.parent_root(),
+                hash: dropped,
+                is_present: Some(true),
+            }),
+            alternative: Alternative::Awaited,
+            has_own_block_failed: true,
+            is_lenient: is_seconded,
+            is_seconded,
+            ..proposer_view(&PROPOSER)
+        };
+        assert_eq!(proposer(key(1), &block, &view), judgement, "after the own block has failed");
+    }
 }

@@ -1,0 +1,28 @@
+//! Waits for the moment at which the node restarts for a new fork schedule. `change::switch::ForkRestart` has the rule.
+
+use change::switch::ForkRestart;
+use eth::Spec;
+
+use super::ChainClient;
+
+impl ChainClient {
+    /// Ends when the node should restart to follow this schedule.
+    pub(crate) async fn wait_for_restart(self, schedule: Spec) {
+        let turn = self.config.turn;
+        let mut restart = ForkRestart::new(turn.me, turn.nodes, &self.config.spec, &schedule);
+        if restart.is_urgent(self.current_slot()) {
+            return;
+        }
+
+        tracing::info!(
+            topic = "app",
+            "the fork schedule has changed, and the node will restart in its turn, away from any proposal"
+        );
+        loop {
+            let slot = self.quiet_moment().await;
+            if restart.is_due(slot, &self.state.proposals.lock()) {
+                return;
+            }
+        }
+    }
+}
