@@ -62,9 +62,6 @@ pub enum Error {
     },
 }
 
-/// The longest `Retry-After` that is respected. Submissions expire while they wait.
-const LONGEST_ASKED: Duration = Duration::from_secs(30);
-
 /// The problem of one endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
@@ -159,11 +156,10 @@ impl Error {
         }
     }
 
-    /// The pause before the next try: the shortest one that an endpoint demands, or `own`. `left` is the time until the
-    /// submission expires.
-    pub fn pause(&self, own: Duration, left: Duration) -> Duration {
-        let Error::Failed { failures, .. } = self else { return own };
-        failures.iter().map(|failure| failure.problem.pause(own, left)).min().unwrap_or(own)
+    /// The shortest pause that an endpoint asks for. `None` if one of them asks for none.
+    pub fn retry_after(&self) -> Option<Duration> {
+        let Error::Failed { failures, .. } = self else { return None };
+        failures.iter().map(|failure| failure.problem.retry_after()).min().flatten()
     }
 
     /// Whether an endpoint refused the content of the request. Another path or method may work.
@@ -192,15 +188,13 @@ impl Error {
 }
 
 impl Problem {
-    /// The pause before the endpoint is tried again: `own`, or a longer one that it demands (`Retry-After`), but at
-    /// most half a minute and half of the time `left`, so that there is another try.
+    /// The pause before the endpoint is tried again: `own`, or a longer one that it asks for, as far as the time `left` allows.
     pub fn pause(&self, own: Duration, left: Duration) -> Duration {
-        match self {
-            Problem::Status { retry_after: Some(asked), .. } => {
-                (*asked).min(LONGEST_ASKED).min(left / 2).max(own)
-            }
-            _ => own,
-        }
+        repetition::with_retry_after(own, self.retry_after(), left)
+    }
+
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        if let Problem::Status { retry_after, .. } = self { *retry_after } else { None }
     }
 
     /// Whether the endpoint follows another chain than the cluster.

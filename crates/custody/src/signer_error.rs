@@ -82,6 +82,8 @@ pub enum SignerError {
         status: u16,
         /// The signer's error message.
         message: String,
+        /// The pause before the next request that the signer asks for.
+        retry_after: Option<std::time::Duration>,
     },
     /// The remote signer refuses the kinds of messages that are new in the Gloas fork.
     #[error(

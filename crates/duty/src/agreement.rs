@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
 use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time};
+use repetition::Pauses;
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
@@ -24,11 +25,8 @@ pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
-/// The first pause before the engine repeats a request to the beacon node. The pause doubles each time.
-const FIRST_PAUSE_MS: i64 = 250;
-
-/// The longest pause while a client waits for the duty.
-const LONGEST_PAUSE_MS: i64 = 1_000;
+/// The pauses before the engine repeats a request to the beacon node, while a client waits for the duty.
+const PAUSES: Pauses = Pauses::between_ms(250, 1_000);
 
 /// The pause once no client waits any more. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a
 /// stream of requests for each such duty.
@@ -106,8 +104,10 @@ pub(crate) struct OwnView {
     pub(crate) inquiry: Inquiry,
     /// When to repeat the request.
     pub(crate) ask_at: Option<Time>,
-    /// The pause before the next repetition.
-    pause_ms: i64,
+    /// How many requests have failed since the beacon node last had news.
+    failures: u32,
+    /// Whether one of them has failed when no client waited any more.
+    is_late: bool,
 }
 
 impl OwnView {
@@ -317,10 +317,12 @@ impl Agreement {
     pub(crate) fn ask_again(&mut self, now: Time) {
         let own = &mut self.own;
         if self.decided.is_none() && own.ask_at.is_none() && !own.fetching {
-            let pause_ms = own.pause_ms.max(FIRST_PAUSE_MS);
+            let left = crate::window::time_between(now, self.answer_by);
+            let pause_ms =
+                if own.is_late { LATE_PAUSE_MS } else { PAUSES.after(own.failures, left).as_millis() as i64 };
             own.ask_at = Some(now.plus_ms(pause_ms));
-            own.pause_ms =
-                if now < self.answer_by { (2 * pause_ms).min(LONGEST_PAUSE_MS) } else { LATE_PAUSE_MS };
+            own.failures = own.failures.saturating_add(1);
+            own.is_late = left.is_zero();
         }
     }
 
@@ -329,7 +331,8 @@ impl Agreement {
         if self.own.ask_at.is_some() {
             self.own.ask_at = Some(now);
         }
-        self.own.pause_ms = 0;
+        self.own.failures = 0;
+        self.own.is_late = false;
     }
 }
 
@@ -360,7 +363,7 @@ mod tests {
         assert_eq!(agreement.own.ask_at, None, "the answer is on its way");
         agreement.own.fetching = false;
         agreement.ask_again(Time(0));
-        let planned = Some(Time(0).plus_ms(FIRST_PAUSE_MS));
+        let planned = Some(Time(0).plus_ms(250));
         agreement.ask_again(Time(7));
         assert_eq!(agreement.own.ask_at, planned);
         agreement.ask_now(Time(9));
@@ -372,23 +375,20 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_a_second_and_are_long_once_no_client_waits() {
+    fn pauses_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
         let (mut agreement, answer_by) = agreement();
         let mut pause = |now: Time| {
             agreement.ask_again(now);
             agreement.own.ask_at.take().map(|at| (at.0 - now.0) / 1_000_000)
         };
         let last = Time(answer_by.0 - 1);
-        assert_eq!([last; 4].map(&mut pause), [250, 500, 1_000, 1_000].map(Some));
-        assert_eq!([answer_by; 2].map(&mut pause), [1_000, 8_000].map(Some));
+        assert_eq!([answer_by.plus_ms(-3_000); 4].map(&mut pause), [250, 500, 1_000, 1_000].map(Some));
+        assert_eq!([answer_by.plus_ms(-1_500), last].map(&mut pause), [500, 250].map(Some));
+        assert_eq!([answer_by; 2].map(&mut pause), [250, 8_000].map(Some));
         agreement.ask_again(last);
         agreement.ask_now(last);
         agreement.own.ask_at = None;
         agreement.ask_again(last);
-        assert_eq!(
-            agreement.own.ask_at,
-            Some(last.plus_ms(FIRST_PAUSE_MS)),
-            "after news the first pause comes first"
-        );
+        assert_eq!(agreement.own.ask_at, Some(last.plus_ms(250)), "after news the first pause comes first");
     }
 }

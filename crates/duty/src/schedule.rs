@@ -1,5 +1,6 @@
 //! Which duties there are, and when each begins.
 
+mod requests;
 mod resolved;
 mod retries;
 
@@ -13,16 +14,6 @@ use self::resolved::{PayloadCommittees, Resolved};
 use self::retries::Retries;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
-
-/// The engine requests the next epoch's duties in this many last slots of an epoch. If the next epoch is of Gloas or later, the engine
-/// requests them nearly an epoch ahead, because builders need the proposer preferences early.
-const AHEAD_SLOTS: u64 = 2;
-
-/// After this many slots without a head event the engine requests the duties again, because it would not notice a reorganisation.
-const SILENT_SLOTS: u64 = 2;
-
-/// Slots between requests for the duties of a cluster whose validators are not on the chain yet.
-const ABSENT_SLOTS: u64 = 8;
 
 /// For how many heads the engine remembers whether they were verified. Sync committee duties are reported two slots later.
 const REMEMBERED_HEADS: usize = 4;
@@ -167,7 +158,14 @@ impl Schedule {
         if duties.unknown.is_empty() {
             self.retries.end(duties.epoch);
         } else {
-            self.note_lack(window, now, duties.epoch, duties.unknown.contains(&DutyKind::SyncMessage));
+            let lacks_preferences = duties.unknown.contains(&DutyKind::Proposer)
+                && window.spec().fork_at(duties.epoch) >= Fork::Gloas;
+            self.note_lack(
+                window,
+                now,
+                duties.epoch,
+                lacks_preferences || duties.unknown.contains(&DutyKind::SyncMessage),
+            );
         }
         if are_stale {
             self.retries.no_later_than(duties.epoch, due);
@@ -209,12 +207,12 @@ impl Schedule {
     }
 
     /// Notes that a response lacks duties of the epoch, and repeats the request soon if they are needed in this slot. An epoch's last slot
-    /// needs the sync committee of the next epoch.
-    pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, lacks_sync_committee: bool) {
+    /// needs the sync committee of the next epoch, and under Gloas its proposers, whose preferences come before their slots.
+    pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
         let is_of_next_slot = epoch == window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
-        let is_needed = is_present || (is_of_next_slot && lacks_sync_committee);
+        let is_needed = is_present || (is_of_next_slot && is_needed_ahead);
         if is_needed && now >= window.slot_start(Slot(0)) {
             self.retries.plan(window, epoch, now);
             self.quiet_until = None;
@@ -322,107 +320,6 @@ impl Schedule {
     /// The latest head.
     pub(crate) fn head(&self) -> Option<&Head> {
         self.head.as_ref()
-    }
-
-    /// The epochs whose duties are to be requested from the beacon node now.
-    pub(crate) fn wanted(&mut self, window: &Window, now: Time) -> Vec<Epoch> {
-        let slot = window.slot_at(now);
-        let epoch = window.spec().epoch_of(slot);
-        let mut wanted = Vec::new();
-        if self.is_stale(window, epoch, slot) {
-            wanted.push(epoch);
-        }
-        let is_before_genesis = now < window.slot_start(Slot(0));
-        if self.next_epochs_request(window, slot).is_some_and(|due| due <= now || is_before_genesis) {
-            wanted.push(Epoch(epoch.0 + 1));
-        }
-
-        let this_slot = window.began(now);
-        wanted.retain(|epoch| self.asked.get(epoch).is_none_or(|asked| *asked < this_slot));
-        wanted.extend(self.retries.due(epoch, now));
-        wanted.sort_unstable();
-        wanted.dedup();
-        for epoch in &wanted {
-            self.asked.insert(*epoch, now);
-            self.retries.note_request(*epoch);
-        }
-        wanted
-    }
-
-    /// Notes that a validator client has signed for a proposal of this slot. The beacon node has told it the proposers, so a request for
-    /// the same gains nothing by waiting.
-    pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
-        if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
-            self.demanded = Some(window.spec().epoch_of(slot));
-            self.quiet_until = None;
-        }
-    }
-
-    /// When the next epoch's duties are to be requested in this slot, if at all. A beacon node may need seconds for them, and build no
-    /// block meanwhile. So the request keeps away from the cluster's proposals, as far as the remaining time allows.
-    fn next_epochs_request(&self, window: &Window, slot: Slot) -> Option<Time> {
-        let next = Epoch(window.spec().epoch_of(slot).0 + 1);
-        let is_missing = self
-            .epochs
-            .get(&next)
-            .is_none_or(|resolved| self.needs_resolving(resolved, slot) || self.is_unwatched(resolved, slot));
-        if !is_missing {
-            return None;
-        }
-
-        if self.demanded == Some(next) {
-            return Some(window.slot_start(slot));
-        }
-
-        let first_slot = window.spec().first_slot(next);
-        let slots_left = first_slot.0.saturating_sub(slot.0);
-        let proposes_now = self.proposer(window, slot).is_some();
-        if slots_left <= AHEAD_SLOTS {
-            // The last slot cannot wait, because the next epoch's sync committee signs in it.
-            if proposes_now && slots_left > 1 {
-                return Some(window.due(Duty::new(slot, DutyKind::Attester)));
-            }
-            return Some(window.slot_start(slot));
-        }
-        if !is_since_gloas(window, first_slot) {
-            return None;
-        }
-
-        // On a test network all blocks may be the cluster's, and no better slot comes.
-        let precedes_proposal = |slot: u64| self.proposer(window, Slot(slot + 1)).is_some();
-        if precedes_proposal(slot.0) && !(slot.0..first_slot.0 - AHEAD_SLOTS).all(precedes_proposal) {
-            return None;
-        }
-        Some(Time(window.spec().quiet_moment_ns(slot)))
-    }
-
-    /// Whether the duties must be requested again: they are incomplete, or a reorganisation changed them or would go unnoticed. For a
-    /// cluster without validators on the chain the beacon node gives no dependent root, and the engine repeats the request less often.
-    fn needs_resolving(&self, resolved: &Resolved, slot: Slot) -> bool {
-        let is_time =
-            self.knows_validators() || slot.0 >= resolved.resolved_in.0.saturating_add(ABSENT_SLOTS);
-        resolved.is_outdated || resolved.is_partial || resolved.attester_dependent_root.is_zero() && is_time
-    }
-
-    /// Whether the slot's duties are being requested again, because the known ones may be outdated.
-    pub(crate) fn is_asked_again(&self, window: &Window, slot: Slot, now: Time) -> bool {
-        self.is_stale(window, window.spec().epoch_of(slot), window.slot_at(now))
-    }
-
-    /// Whether the duties of the current epoch are missing, outdated by a reorganisation, or from before the epoch began, or whether
-    /// there was no recent head event that could show a reorganisation.
-    fn is_stale(&self, window: &Window, epoch: Epoch, slot: Slot) -> bool {
-        self.epochs.get(&epoch).is_none_or(|resolved| {
-            self.needs_resolving(resolved, slot)
-                || resolved.resolved_in < window.spec().first_slot(epoch)
-                || self.is_unwatched(resolved, slot)
-        })
-    }
-
-    /// Whether there was no head event lately that could show a reorganisation.
-    fn is_unwatched(&self, resolved: &Resolved, slot: Slot) -> bool {
-        let latest_head = self.head.map_or(0, |head| head.slot.0);
-        slot.0 >= latest_head.max(resolved.resolved_in.0).saturating_add(SILENT_SLOTS)
     }
 
     /// The duties that begin now, each once, in rising slot order.

@@ -136,6 +136,11 @@ fn after(time: Time, duration_ns: i64) -> Time {
     Time(time.0.saturating_add(duration_ns))
 }
 
+/// The time from one moment to another, or zero if that is not later.
+pub(crate) fn time_between(from: Time, to: Time) -> std::time::Duration {
+    std::time::Duration::from_nanos(to.0.saturating_sub(from.0).max(0).unsigned_abs())
+}
+
 #[cfg(test)]
 mod tests {
     use eth::{Fork, Genesis, Preset, Root, Version};

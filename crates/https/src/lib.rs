@@ -1,7 +1,7 @@
 //! What all HTTP connections of the node share: whose certificates are accepted, how a client is configured, and why a request
 //! failed.
 //!
-//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them.
+//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`pursuit`] repeats requests.
 //!
 //! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
 
@@ -12,6 +12,8 @@ mod backoff;
 mod certificates;
 pub mod execution;
 pub mod proxy;
+pub mod pursuit;
+mod retry_after;
 pub mod web;
 
 use std::error::Error;
@@ -25,6 +27,7 @@ pub use certificates::{
     CERTIFICATE_REMEDY, certificate_refusal, client_tls, client_tls_trusting, client_verifier,
     config_trusting, is_marked_as_authority, keep_system_certificates, system_certificates, tls_error,
 };
+pub use retry_after::retry_after;
 
 /// A client that contacts only the given server: it follows no redirects and uses no proxy. Without `tls` it accepts no
 /// server with https://.

@@ -121,6 +121,8 @@ pub(crate) struct ChainState {
     kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
+    /// A submission goes to all beacon nodes, so they are one party for its repetition.
+    submissions: https::pursuit::Party,
     /// The latest of those slots that have begun under Gloas without published proposer preferences.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
     /// What the validator client has sent for proposals.

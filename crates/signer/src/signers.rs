@@ -14,9 +14,9 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, FuturesUnordered};
 use futures::{FutureExt, Stream, StreamExt};
 use parking_lot::RwLock;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 
-use self::pursuit::{WatchedSigner, is_transient};
+use self::pursuit::{Delays, WatchedSigner, is_final};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
@@ -92,7 +92,7 @@ impl Signers {
             open.clear();
             for (place, result) in results.into_iter().enumerate() {
                 match &result {
-                    Err(why) if is_transient(why) || (holders.len() > 1 && !why.is_refusal()) => {
+                    Err(why) if !is_final(why) || (holders.len() > 1 && !why.is_refusal()) => {
                         open.push(place)
                     }
                     _ => finished.push((place, result)),
@@ -121,11 +121,11 @@ impl Signers {
         let mut place = at_once.acquire().await.ok();
         holders.sort_by_cached_key(|position| self.signers[*position].has_failed_recently());
         let mut waiting = VecDeque::from(holders);
-        let delayed = Notify::new();
+        let delays = Delays::default();
         let mut running = FuturesUnordered::new();
         loop {
             if let Some(position) = waiting.pop_front() {
-                running.push(self.signers[position].sign_with_retries(&message, &delayed));
+                running.push(self.signers[position].sign_with_retries(&message, &delays));
             }
             tokio::select! {
                 Some(result) = running.next() => {
@@ -135,8 +135,9 @@ impl Signers {
                         return result;
                     }
                 }
-                // A delayed message does not keep the next one from being asked for.
-                () = delayed.notified() => drop(place.take()),
+                // An unanswered request keeps its place, because it may still be in the signer's queue.
+                () = delays.overdue.notified() => {}
+                () = delays.failed.notified() => drop(place.take()),
             }
         }
     }
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_signer_is_asked_again_only_if_its_failure_may_pass() {
+    async fn a_signer_is_asked_again_unless_the_request_is_invalid() {
         /// Fails once with this status.
         #[derive(Debug)]
         struct FailsOnce(Mutex<Option<u16>>);
@@ -231,15 +232,18 @@ mod tests {
 
             fn sign(&self, _: SigningOrder) -> BoxFuture<'_, Signatures> {
                 let result = match self.0.lock().expect("no panic").take() {
-                    Some(status) => {
-                        Err(SignerError::Failed { signer: String::new(), status, message: String::new() })
-                    }
+                    Some(status) => Err(SignerError::Failed {
+                        signer: String::new(),
+                        status,
+                        message: String::new(),
+                        retry_after: None,
+                    }),
                     None => Ok(SignatureBytes([2; 96])),
                 };
                 Box::pin(async { vec![result] })
             }
         }
-        for (status, is_signed) in [(429, true), (503, true), (400, false)] {
+        for (status, is_signed) in [(401, true), (429, true), (503, true), (400, false)] {
             let signers = Signers::new(vec![Arc::new(FailsOnce(Mutex::new(Some(status))))]);
             let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
             let consent = custody::Consent::given_by_operator(&[message]);

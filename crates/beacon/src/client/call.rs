@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eth::Fork;
+use repetition::{Pauses, Priority, Terms};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
@@ -57,6 +58,7 @@ pub(crate) struct Call {
     pub(crate) timeout: Duration,
     /// Whether the request goes on after `timeout`, until its answer is useless.
     pub(crate) is_pursued: bool,
+    pub(crate) priority: Priority,
     /// After this time the next endpoint is asked as well; `None`: after the time that the first one usually takes.
     pub(crate) hedge_delay: Option<Duration>,
     /// Whether status 503 only says that there is nothing to answer yet.
@@ -102,6 +104,9 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
 }
 
+/// The pauses before an endpoint gets a block or a payload again. Other failed requests are repeated by their callers.
+const PAUSES: Pauses = Pauses::between_ms(250, 500);
+
 /// Prefers SSZ; every node understands JSON.
 pub(crate) const SSZ_OR_JSON: &str = "application/octet-stream;q=1,application/json;q=0.9";
 
@@ -124,6 +129,7 @@ impl Call {
             limit,
             timeout: config.timeout,
             is_pursued: config.pursues_queries,
+            priority: Priority::Usual,
             hedge_delay: None,
             may_be_early: false,
             needs_sync: false,
@@ -159,6 +165,11 @@ impl Call {
             is_pursued: config.pursues_submissions,
             ..call
         }
+    }
+
+    /// How the request is repeated, if its answer keeps its value for so long.
+    pub(crate) fn terms(&self, lifetime: Duration) -> Terms {
+        Terms { kind: self.name, priority: self.priority, patience: self.timeout, pauses: PAUSES, lifetime }
     }
 
     /// Whether the answer takes much work: duties, validators or a block.

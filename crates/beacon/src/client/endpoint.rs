@@ -36,6 +36,7 @@ pub(crate) struct Endpoint {
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
+    pub(super) party: https::pursuit::Party,
     pub(super) missing_routes: MissingRoutes,
     /// The names of the requests that have last worked in their plainer form.
     plainer_forms: Mutex<BTreeSet<&'static str>>,
@@ -85,6 +86,7 @@ impl Endpoint {
             latencies: Mutex::default(),
             verified: AtomicBool::new(false),
             logged_topics: Mutex::default(),
+            party: Default::default(),
             missing_routes: MissingRoutes::default(),
             plainer_forms: Mutex::default(),
         })

@@ -3,9 +3,10 @@
 //! Beacon nodes are slow together when the chain does not finalize. A request that is cancelled and repeated then never gets an answer,
 //! and adds to the load. So a *pursued* request goes on until its answer is useless. After its timeout it is only *overdue*.
 
+use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::Client;
 use super::call::{Answer, Call};
@@ -75,47 +76,22 @@ impl Client {
         if limit <= call.timeout {
             return self.ask_within(limit, endpoint, call).await;
         }
-        let started = Instant::now();
-        tokio::select! {
-            biased;
-            result = self.ask_within(limit, endpoint, call) => {
-                if result.is_ok() {
-                    endpoint.latencies.lock().note_latest(call.name, started.elapsed());
-                }
-                result
-            }
-            result = self.keep_company(endpoint, call, started) => result,
-        }
-    }
 
-    /// Repeats a request that seems stuck, because its connection may be dead. Returns only with an answer that the first request would
-    /// get too, so a beacon node that turns the second request away for its load can still answer the first.
-    async fn keep_company(
-        &self,
-        endpoint: &Endpoint,
-        call: &Call,
-        started: Instant,
-    ) -> Result<Answer, Problem> {
-        let mut pause = endpoint.latencies.lock().stuck_after(call.name, call.timeout);
-        let longest_pause = pause.max(self.slot_duration());
-        sleep_until(started + call.timeout).await;
-        if self.has_several() {
-            endpoint.health.lock().note_overdue(started.into_std(), call.timeout);
-        }
-        sleep_until(started + pause).await;
-        loop {
-            pause = (2 * pause).min(longest_pause);
-            let next_try = Instant::now() + pause;
-            match timeout_at(next_try, self.ask(endpoint, call)).await {
-                Ok(Err(problem)) if problem.is_own_fault() => sleep_until(next_try).await,
-                Ok(result) => return result,
-                Err(_) => {}
+        let started = Instant::now();
+        let main = async {
+            let mut request = pin!(self.ask_within(limit, endpoint, call));
+            if let Ok(result) = timeout(call.timeout, &mut request).await {
+                return result;
             }
-            // A beacon node that answers nothing at all gets no further request.
-            while !endpoint.health.lock().has_answered_since(started.into_std()) {
-                sleep(call.timeout).await;
+            if self.has_several() {
+                endpoint.health.lock().note_overdue(started.into_std(), call.timeout);
             }
-        }
+            request.await
+        };
+
+        // A failure goes to the caller, who has other endpoints to try first.
+        let pursuit = endpoint.party.pursue(call.terms(limit));
+        pursuit.ask(main, || self.ask_within(limit, endpoint, call), |_| false).await
     }
 
     async fn ask_within(&self, limit: Duration, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {

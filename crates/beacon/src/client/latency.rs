@@ -11,8 +11,6 @@ const SAMPLES: usize = 40;
 pub(crate) struct Latencies {
     /// Of the queries that the endpoint has won or lost against other endpoints.
     raced: BTreeMap<&'static str, VecDeque<Duration>>,
-    /// Of the latest request that was pursued.
-    latest: BTreeMap<&'static str, Duration>,
 }
 
 impl Latencies {
@@ -20,15 +18,6 @@ impl Latencies {
         let samples = self.raced.entry(request).or_default();
         samples.push_front(took);
         samples.truncate(SAMPLES);
-    }
-
-    pub(crate) fn note_latest(&mut self, request: &'static str, took: Duration) {
-        self.latest.insert(request, took);
-    }
-
-    /// After this time a request seems stuck, and not merely as slow as the one before it.
-    pub(crate) fn stuck_after(&self, request: &str, timeout: Duration) -> Duration {
-        self.latest.get(request).map_or(timeout, |took| timeout.max(*took * 3 / 2))
     }
 
     /// The 95th percentile, between a tenth of `longest` and all of it. A heavy request that usually takes longer than that gets half

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
 use futures::FutureExt;
-use futures::future::select_ok;
+use https::pursuit::Pursuit;
+use repetition::{Priority, Terms};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -26,9 +27,8 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// The pause after an endpoint's first failure. It doubles with each further one.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(4);
+/// The pause between two questions whether an endpoint has a block or a payload.
+const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// How long another node of the cluster may take to publish a payload.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
@@ -120,7 +120,7 @@ impl Client {
     async fn wait_for_block(&self, block: Root, until: Instant) {
         let mut published = self.inner.published_block.subscribe();
         loop {
-            let by_us = timeout(FIRST_PAUSE, published.wait_for(|root| *root == block)).await.is_ok();
+            let by_us = timeout(POLL_PAUSE, published.wait_for(|root| *root == block)).await.is_ok();
             if by_us || Instant::now() >= until || self.any_has(Published::Block(block)).await {
                 return;
             }
@@ -134,10 +134,10 @@ impl Client {
             if self.any_has(published).await {
                 return true;
             }
-            if Instant::now() + FIRST_PAUSE >= end {
+            if Instant::now() + POLL_PAUSE >= end {
                 return false;
             }
-            sleep(FIRST_PAUSE).await;
+            sleep(POLL_PAUSE).await;
         }
     }
 
@@ -192,12 +192,14 @@ impl Client {
         is_judge: bool,
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
-        let mut pause = FIRST_PAUSE;
+        let lifetime = publication.until.saturating_duration_since(Instant::now());
+        let pursuit =
+            endpoint.party.pursue(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
         let mut media =
             if endpoint.takes_plainer_form(publication.ssz.name) { MediaType::Json } else { MediaType::Ssz };
         let import_ends = Instant::now() + IMPORT;
         let last_problem = loop {
-            let Err(problem) = self.try_publish(endpoint, publication, media).await else {
+            let Err(problem) = self.try_publish(&pursuit, endpoint, publication, media).await else {
                 self.log_result(endpoint, publication.ssz.name, None);
                 if let Published::Block(root) = publication.published {
                     self.inner.published_block.send_replace(root);
@@ -213,16 +215,12 @@ impl Client {
             if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
                 media = other_encoding(media);
             }
-            let left = publication.until.saturating_duration_since(Instant::now());
-            let asked = problem.pause(pause, left);
-            if asked >= left {
-                break problem;
-            }
             let enough =
                 if is_judge && !problem.is_absence() { &publication.done } else { &publication.taken };
-            tokio::select! {
-                () = sleep(asked) => pause = (2 * pause).min(LONGEST_PAUSE),
-                () = enough.cancelled() => break problem,
+            if enough.run_until_cancelled(pursuit.wait_for_next_try(problem.retry_after())).await
+                != Some(true)
+            {
+                break problem;
             }
 
             // Until then the endpoint may be importing a peer's copy, which the next try finds.
@@ -240,6 +238,7 @@ impl Client {
     /// cancelled.
     async fn try_publish(
         &self,
+        pursuit: &Pursuit<'_>,
         endpoint: &Arc<Endpoint>,
         publication: &Arc<Publication>,
         media: MediaType,
@@ -253,12 +252,13 @@ impl Client {
             let ended = |_| Err(Problem::Broke("the node is shutting down".to_owned()));
             request.map(move |result| result.unwrap_or_else(ended)).boxed()
         };
-        let mut first = request();
-        match timeout(self.inner.config.submit_timeout, &mut first).await {
-            Ok(result) => result,
-            Err(_) if publication.done.is_cancelled() || publication.until <= Instant::now() => first.await,
-            Err(_) => select_ok([first, request()]).await.map(|_| ()),
-        }
+        let companion = || async {
+            if publication.done.is_cancelled() {
+                return Err(Problem::SecondBest);
+            }
+            request().await
+        };
+        pursuit.ask(request(), companion, |_| true).await
     }
 
     /// Sends one request and interprets the answer.
@@ -334,7 +334,7 @@ impl Client {
             if Instant::now() >= end {
                 return false;
             }
-            sleep(FIRST_PAUSE).await;
+            sleep(POLL_PAUSE).await;
         }
         true
     }
@@ -345,7 +345,7 @@ impl Client {
         let patience = |answers: &[Option<bool>]| {
             let is_awaited =
                 preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
-            Some(if is_awaited && !answers.contains(&Some(true)) { FIRST_PAUSE } else { Duration::ZERO })
+            Some(if is_awaited && !answers.contains(&Some(true)) { POLL_PAUSE } else { Duration::ZERO })
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.has_published(endpoint, published)).collect();

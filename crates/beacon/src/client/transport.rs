@@ -1,10 +1,8 @@
 //! The HTTP client that all endpoints share, its errors, and size limits for bodies.
 
-use std::time::{Duration, SystemTime};
-
 use bytes::Bytes;
 use https::{BodyError, innermost};
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::call::Limits;
 use super::config::ClientConfig;
@@ -63,8 +61,7 @@ pub(crate) fn transport_problem(error: reqwest::Error) -> Problem {
 
 pub(crate) async fn status_problem(response: reqwest::Response) -> Problem {
     let code = response.status().as_u16();
-    let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
-    let retry_after = retry_after.and_then(|value| pause_asked(value, SystemTime::now()));
+    let retry_after = https::retry_after(&response);
     let body = read_capped(response, Limits::ERROR).await.unwrap_or_default();
     let failures = serde_json::from_slice::<ErrorBody>(&body).map(|body| body.failures).unwrap_or_default();
     Problem::Status { code, message: message(&body), failures, retry_after }
@@ -88,16 +85,6 @@ pub(crate) fn message(body: &[u8]) -> String {
         message = format!("{message} ({})", stacktraces.join("; "));
     }
     shortened(&message)
-}
-
-/// `Retry-After` (RFC 9110 10.2.3): seconds, or a date.
-fn pause_asked(value: &str, now: SystemTime) -> Option<Duration> {
-    let value = value.trim();
-    if let Ok(seconds) = value.parse() {
-        return Some(Duration::from_secs(seconds));
-    }
-    let date = httpdate::parse_http_date(value).ok()?;
-    Some(date.duration_since(now).unwrap_or_default())
 }
 
 /// One printable line of at most [`MESSAGE_MAX`] characters, for logs.
@@ -127,15 +114,5 @@ mod tests {
         assert_eq!(with(r#"["too\nearly","twice"]"#), "Invalid (too early; twice)");
         assert_eq!(["[]", "null", "[1]"].map(with), ["Invalid"; 3]);
         assert_eq!(with(&format!("{:?}", ["x".repeat(9_999)])).len(), MESSAGE_MAX);
-    }
-
-    #[test]
-    fn both_forms_of_retry_after_are_read() {
-        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_777);
-        assert_eq!(pause_asked(" 3 ", now), Some(Duration::from_secs(3)));
-        assert_eq!(pause_asked("Sun, 06 Nov 1994 08:49:41 GMT", now), Some(Duration::from_secs(4)));
-        assert_eq!(pause_asked("Sun, 06 Nov 1994 08:49:30 GMT", now), Some(Duration::ZERO), "over already");
-        assert_eq!(pause_asked("soon", now), None);
-        assert_eq!(pause_asked("-1", now), None);
     }
 }

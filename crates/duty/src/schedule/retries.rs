@@ -1,14 +1,17 @@
 //! When a request for duties is repeated within its slot.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use eth::Epoch;
 use qbft::Time;
+use repetition::Pauses;
 
-use crate::window::Window;
+use super::is_since_gloas;
+use crate::window::{Window, time_between};
 
-/// The pause after the first failure. A beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
-const FIRST_PAUSE_MS: i64 = 250;
+/// The first pause is short, because a beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
+const PAUSES: Pauses = Pauses::between_ms(250, 60_000);
 
 /// The epochs whose duties are needed now, and lacking.
 #[derive(Debug, Default)]
@@ -22,13 +25,19 @@ struct Retry {
 
 impl Retries {
     /// Plans the next request. The pause is as long as the failures have lasted in the present epoch, so a beacon node that keeps failing
-    /// soon gets only the one request of each slot.
+    /// soon gets only the one request of each slot. Under Gloas, an epoch's proposers are needed before that epoch begins.
     pub(super) fn plan(&mut self, window: &Window, epoch: Epoch, now: Time) {
         let present = window.spec().epoch_of(window.slot_at(now));
         let retry = self.0.entry(epoch).or_insert(Retry { failing_since: now, at: None });
         let since = retry.failing_since.max(window.slot_start(window.spec().first_slot(present)));
-        let doubled = Time(now.0.saturating_add(now.0.saturating_sub(since.0)));
-        retry.at.get_or_insert(doubled.max(now.plus_ms(FIRST_PAUSE_MS)));
+        let first_slot = window.spec().first_slot(epoch);
+        let left = if epoch > present && is_since_gloas(window, first_slot) {
+            time_between(now, window.slot_start(first_slot))
+        } else {
+            Duration::MAX
+        };
+        let pause = PAUSES.fit(time_between(since, now), left);
+        retry.at.get_or_insert(now.plus_ms(pause.as_millis() as i64));
     }
 
     /// Brings the epoch's planned request forward to this time.

@@ -159,6 +159,27 @@ fn the_request_for_the_next_epoch_keeps_away_from_proposals() {
 }
 
 #[test]
+fn the_next_proposers_of_gloas_are_asked_for_until_just_before_their_epoch() {
+    for (fork, is_repeated) in [(Fork::Gloas, true), (Fork::Fulu, false)] {
+        let window = window_of(fork);
+        let mut schedule = Schedule::default();
+        let mut asked_ms = Vec::new();
+        for ms in (0..12_000).step_by(50) {
+            if schedule.wanted(&window, at(15, ms)).contains(&Epoch(2)) {
+                asked_ms.push(ms);
+                schedule.resolve(
+                    &window,
+                    at(15, ms),
+                    EpochDuties { unknown: [DutyKind::Proposer].into(), ..duties(2, 1, &[]) },
+                );
+            }
+        }
+        assert_eq!(asked_ms.iter().any(|ms| (11_000..11_500).contains(ms)), is_repeated, "{asked_ms:?}");
+        assert!(asked_ms.len() <= 16, "{asked_ms:?}");
+    }
+}
+
+#[test]
 fn an_epoch_is_asked_for_once_a_slot_until_it_is_known() {
     let (window, mut schedule) = (window(), Schedule::default());
     assert_eq!(schedule.wanted(&window, at(8, 0)), [Epoch(1)]);

@@ -223,7 +223,7 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
     let is_fetch = |output: &Output| matches!(output, Output::Fetch { duty: DUTY, .. });
     node.wake_until(node.time(11, 0), is_fetch).expect("it begins");
     let mut asked = vec![node.now];
-    while asked.len() < 26 {
+    while asked.len() < 30 {
         let failed = node.step(Input::FetchFailed { duty: DUTY, source: None });
         assert!(failed.fetched().is_empty(), "not at once");
         node.step(Input::FetchFailed { duty: DUTY, source: None });
@@ -234,7 +234,9 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
     assert_eq!(pauses[..4], [250, 500, 1_000, 1_000]);
     // The client gives up two slots after the duty's.
     let patient = asked.iter().position(|at| *at >= node.time(12, 0)).expect("that long");
-    assert!(pauses[2..=patient].iter().all(|pause| *pause == 1_000), "{pauses:?}");
+    let near_end = asked.iter().position(|at| *at > node.time(11, 9_000)).expect("that long");
+    assert!(pauses[2..near_end].iter().all(|pause| *pause == 1_000), "{pauses:?}");
+    assert!(pauses[near_end..=patient].iter().all(|pause| (250..1_000).contains(pause)), "{pauses:?}");
     assert!(pauses[patient + 1..].iter().all(|pause| *pause == 8_000), "{pauses:?}");
 }
 

@@ -1,22 +1,19 @@
 //! Publishes complete signatures through the beacon nodes.
 
-use std::time::Duration;
-
 use beacon::api::IndexedFailure;
 use duty::{Duty, Input, Publication, Seat};
 use eth::{SignedVoluntaryExit, Slot};
-use https::Backoff;
+use repetition::{Pauses, Priority, Terms};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ChainClient;
 
-/// The pause after the first failed attempt. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(4);
+/// The pauses after a submission that no beacon node has judged.
+const PAUSES: Pauses = Pauses::between_ms(250, 4_000);
 
-/// The longest pause before a refused signature is offered again. It may be invalid after all, so the tries are few.
-const LONGEST_PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(128);
+/// The pauses before a refused signature is offered again. It may be invalid after all, so the tries are few.
+const PAUSES_AFTER_REFUSAL: Pauses = Pauses::between_ms(250, 128_000);
 
 impl ChainClient {
     /// Publishes until a preferred beacon node has accepted each signature or refuses it for good, or until they are useless. The engine
@@ -36,9 +33,8 @@ impl ChainClient {
             let accepted = self.publish_exit_once(duty, &seats, exit).await;
             return report(seats, accepted).await;
         }
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE_AFTER_REFUSAL);
-        let mut is_repeated = false;
-        loop {
+
+        for earlier_refusals in 0.. {
             let refusals = match self.submit_with_retries(duty, &seats, &what, until).await {
                 Ok(()) => Vec::new(),
                 Err(beacon::Error::Rejected { failures, .. }) => failures,
@@ -52,17 +48,19 @@ impl ChainClient {
             if refusals.is_empty() {
                 return;
             }
-            let again_at = Instant::now() + backoff.pause();
+
+            let now = Instant::now();
+            let again_at =
+                now + PAUSES_AFTER_REFUSAL.after(earlier_refusals, until.saturating_duration_since(now));
             let may_change = |refusal: &&IndexedFailure| !refusal.is_final() && again_at < until;
             let indices: Vec<usize> =
                 refusals.iter().filter(may_change).map(|refusal| refusal.index).collect();
             let rest = if indices.is_empty() { None } else { part_of(&what, &indices) };
             let repeated = if rest.is_some() { indices.len() } else { 0 };
-            log_refusals(duty, &refusals, repeated, is_repeated);
+            log_refusals(duty, &refusals, repeated, earlier_refusals > 0);
             let Some(rest) = rest else { return };
             what = rest;
             seats = at_indices(&seats, &indices);
-            is_repeated = true;
             tokio::time::sleep_until(again_at).await;
         }
     }
@@ -87,23 +85,36 @@ impl ChainClient {
         what: &Publication,
         until: Instant,
     ) -> Result<(), beacon::Error> {
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+        // The client repeats these at each endpoint.
+        if matches!(what, Publication::Block(_) | Publication::Payload(_)) {
+            return self.submit(duty.slot, seats, what, until).await;
+        }
+
+        let lifetime = until.saturating_duration_since(Instant::now());
+        let pursuit = self.state.submissions.pursue(Terms {
+            kind: duty.kind.name(),
+            priority: Priority::Usual,
+            patience: lifetime,
+            pauses: PAUSES,
+            lifetime,
+        });
         let mut is_in_reserve = false;
         loop {
             let error = match self.submit(duty.slot, seats, what, until).await {
-                judged @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => return judged,
+                judged @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
+                    pursuit.note_answer();
+                    return judged;
+                }
                 Err(error) => error,
             };
-            let left = until.saturating_duration_since(Instant::now());
-            let pause = error.pause(backoff.pause(), left);
+
             is_in_reserve |= error.is_accepted_in_reserve();
-            if pause >= left {
+            if !pursuit.wait_for_next_try(error.retry_after()).await {
                 return if is_in_reserve { Ok(()) } else { Err(error) };
             }
             if !self.config.client.are_all_unwell() {
                 tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
             }
-            tokio::time::sleep(pause).await;
         }
     }
 

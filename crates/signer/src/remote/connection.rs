@@ -59,6 +59,7 @@ pub(super) struct Answer {
     /// The body, or its start if it is longer than allowed.
     body: Vec<u8>,
     max_bytes: usize,
+    retry_after: Option<std::time::Duration>,
 }
 
 impl Connection {
@@ -149,8 +150,9 @@ impl Connection {
         }
         let response = response.map_err(|error| self.problem(&error))?;
         let status = response.status();
+        let retry_after = https::retry_after(&response);
         let body = read_body(response, max_bytes).await.map_err(|error| self.problem(&error))?;
-        Ok(Answer { status, body, max_bytes })
+        Ok(Answer { status, body, max_bytes, retry_after })
     }
 
     fn address(&self, path: &str) -> Url {
@@ -187,7 +189,12 @@ impl Answer {
     }
 
     pub(super) fn failure(&self, signer: String) -> SignerError {
-        SignerError::Failed { signer, status: self.status.as_u16(), message: self.message() }
+        SignerError::Failed {
+            signer,
+            status: self.status.as_u16(),
+            message: self.message(),
+            retry_after: self.retry_after,
+        }
     }
 
     pub(super) fn lacks_gloas(&self, signer: String) -> SignerError {

@@ -1,25 +1,27 @@
 //! Gets one signature from one signer, although requests may be lost or fail for a moment.
 //!
-//! The rule is that for beacon nodes. A request is never cancelled before its deadline, because a slow signer would then never finish.
-//! An overdue request is repeated beside the first one. Only the very same message is repeated, which no slashing rule forbids.
+//! [`repetition`] has the rule. Only the very same message is repeated, which no slashing rule forbids.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use custody::{Signer, SignerError, SigningOrder};
+use cluster::Signed;
+use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
+use https::pursuit::Party;
 use parking_lot::Mutex;
+use repetition::{Pauses, Priority, Terms};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep};
 
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The pause after the first transient failure. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const PAUSES: Pauses = Pauses::between_ms(100, 4_000);
 
-/// How often a message is asked for if the answers hold no signature. Such answers usually mean that the address is no signer's.
-const TRIES_WITHOUT_SIGNATURE: u32 = 3;
+/// A block may be signed until its slot ends, but loses most of its value when attestations are due.
+const PAUSES_FOR_BLOCKS: Pauses = Pauses::between_ms(100, 300);
 
 /// For how long a signer that has failed is asked last.
 pub(super) const REST: Duration = Duration::from_secs(30);
@@ -28,6 +30,16 @@ pub(super) const REST: Duration = Duration::from_secs(30);
 pub(super) struct WatchedSigner {
     pub(super) signer: Arc<dyn Signer>,
     pub(super) health: Mutex<Health>,
+    party: Party,
+}
+
+/// Tells that a signature is held up, so that another signer can be asked as well.
+#[derive(Default)]
+pub(super) struct Delays {
+    /// A request is unanswered.
+    pub(super) overdue: Notify,
+    /// A request has failed, and waits for its next try.
+    pub(super) failed: Notify,
 }
 
 #[derive(Default)]
@@ -42,29 +54,27 @@ pub(super) struct Health {
 
 impl WatchedSigner {
     pub(super) fn new(signer: Arc<dyn Signer>) -> WatchedSigner {
-        WatchedSigner { signer, health: Mutex::default() }
+        WatchedSigner { signer, health: Mutex::default(), party: Party::default() }
     }
 
     pub(super) fn has_failed_recently(&self) -> bool {
         self.health.lock().rests_until.is_some_and(|end| Instant::now() < end)
     }
 
-    /// Asks for the order's only message until it is signed, a failure lasts, or the deadline has come. `delayed` is notified whenever a
-    /// request is overdue or has to be repeated.
+    /// Asks for the order's only message until it is signed, a failure is final, or the deadline has come.
     pub(super) async fn sign_with_retries(
         &self,
         order: &SigningOrder,
-        delayed: &Notify,
+        delays: &Delays,
     ) -> Result<SignatureBytes, SignerError> {
         let began = Instant::now();
-        let mut pause = FIRST_PAUSE;
-        let mut tries = 0;
+        let pursuit = self.party.pursue(terms(order));
         loop {
-            tries += 1;
+            let companion = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
                 biased;
-                result = self.request_signature(order) => result,
-                result = self.repeat_when_overdue(order, delayed) => result,
+                result = pursuit.ask(self.request_signature(order), companion, SignerError::is_refusal) => result,
+                never = self.report_when_overdue(delays) => match never {},
             };
             let why = match result {
                 Err(why) if !why.is_refusal() => why,
@@ -73,15 +83,18 @@ impl WatchedSigner {
                     return answer;
                 }
             };
+
             self.note_failure(began, why.code());
-            let is_no_signer =
-                matches!(why, SignerError::NoSignature { .. }) && tries >= TRIES_WITHOUT_SIGNATURE;
-            if !is_transient(&why) || is_no_signer || Instant::now() + pause >= order.until().into() {
+            if is_final(&why) {
                 return Err(why);
             }
-            delayed.notify_one();
-            sleep(pause).await;
-            pause *= 2;
+
+            delays.failed.notify_one();
+            let retry_after =
+                if let SignerError::Failed { retry_after, .. } = why { retry_after } else { None };
+            if !pursuit.wait_for_next_try(retry_after).await {
+                return Err(why);
+            }
         }
     }
 
@@ -92,34 +105,14 @@ impl WatchedSigner {
         Ok(signature)
     }
 
-    /// Repeats a request that seems stuck, with one repetition open at a time. Returns only with a signature or a refusal, so a signer
-    /// that turns the repetition away for its load can still answer the first request.
-    async fn repeat_when_overdue(
-        &self,
-        order: &SigningOrder,
-        delayed: &Notify,
-    ) -> Result<SignatureBytes, SignerError> {
+    async fn report_when_overdue(&self, delays: &Delays) -> Infallible {
         let asked_at = Instant::now();
-        let mut pause = PATIENCE.max(self.health.lock().latency * 3 / 2);
-        sleep(pause).await;
+        let patience = PATIENCE.max(self.health.lock().latency * 3 / 2);
+        sleep(patience).await;
+
         self.note_failure(asked_at, "overdue");
-        delayed.notify_one();
-        loop {
-            pause *= 2;
-            let next_try = Instant::now() + pause;
-            let repetition = async { self.signer.sign_again(copy_order(order)).await.remove(0) };
-            match timeout_at(next_try, repetition).await {
-                Ok(Ok(signature)) => return Ok(signature),
-                Ok(Err(why)) => {
-                    // A strict slashing protection refuses the repetition of a message that it is still signing.
-                    sleep_until(next_try).await;
-                    if why.is_refusal() {
-                        return Err(why);
-                    }
-                }
-                Err(_) => {}
-            }
-        }
+        delays.overdue.notify_one();
+        std::future::pending().await
     }
 
     fn note_answer(&self) {
@@ -150,14 +143,31 @@ impl WatchedSigner {
     }
 }
 
-/// Whether the same request may succeed a moment later, as when a remote signer restarts or is overloaded.
-pub(super) fn is_transient(error: &SignerError) -> bool {
-    matches!(
-        error,
-        SignerError::Unreachable { .. }
-            | SignerError::NoSignature { .. }
-            | SignerError::Failed { status: 408 | 429 | 500 | 502..=504, .. }
-    )
+/// Whether no further try can help: signing would be unsafe, the signature is wrong, or the request is invalid in itself.
+pub(super) fn is_final(error: &SignerError) -> bool {
+    error.is_refusal()
+        || matches!(
+            error,
+            SignerError::WrongSignature { .. }
+                | SignerError::NoShare { .. }
+                | SignerError::NoRequest { .. }
+                | SignerError::LacksGloas { .. }
+                | SignerError::Failed { status: 400 | 413 | 422, .. }
+        )
+}
+
+fn terms(order: &SigningOrder) -> Terms {
+    let (kind, priority, pauses) = match order.messages()[0].message() {
+        Message::Duty(
+            Signed::Randao { .. } | Signed::Block(_) | Signed::BlockRoot { .. } | Signed::Payload { .. },
+        )
+        | Message::Payload(_) => ("proposal", Priority::Block, PAUSES_FOR_BLOCKS),
+        // These wait for the signer's slashing database, and all others do not.
+        Message::Duty(Signed::Attestation { .. }) => ("attestation", Priority::Usual, PAUSES),
+        _ => ("unslashable", Priority::Usual, PAUSES),
+    };
+    let lifetime = order.until().saturating_duration_since(std::time::Instant::now());
+    Terms { kind, priority, patience: PATIENCE, pauses, lifetime }
 }
 
 fn copy_order(order: &SigningOrder) -> SigningOrder {

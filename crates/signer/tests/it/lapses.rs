@@ -29,18 +29,21 @@ enum Lapse {
     /// The answer begins, and its end does not come before the deadline.
     Late,
     Refused,
+    UnknownKey,
     CutOff,
     Empty,
 }
 
 impl Lapse {
-    const ALL: [Lapse; 5] = [Lapse::NoAnswer, Lapse::Late, Lapse::Refused, Lapse::CutOff, Lapse::Empty];
+    const ALL: [Lapse; 6] =
+        [Lapse::UnknownKey, Lapse::NoAnswer, Lapse::Late, Lapse::Refused, Lapse::CutOff, Lapse::Empty];
 
     fn reply(self) -> Reply {
         match self {
             Lapse::NoAnswer => Reply::Silence,
             Lapse::Late => Reply::Answer("HTTP/1.1 200 OK\r\ncontent-length: 194\r\n\r\n0x".to_owned()),
             Lapse::Refused => answer(503, "busy"),
+            Lapse::UnknownKey => answer(404, "no such key"),
             Lapse::CutOff => Reply::Close,
             Lapse::Empty => answer(200, ""),
         }

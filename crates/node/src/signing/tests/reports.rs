@@ -274,8 +274,8 @@ async fn the_sync_committee_signs_exactly_if_the_head_is_verified_and_the_signer
     let spec = Spec { slot_duration_ms: 24 * 60_000, ..local_spec(Fork::Fulu) };
     let lacking =
         [Listed::NoKey, Listed::ShareAndWholeKey, Listed::Down].map(|listed| Holder::Remote(listed, 200));
-    // A status that may pass, such as 503, is tried again until the end of the slot. The tests of `signer` cover that.
-    let listing = [200, 400, 403, 404, 412, 501].map(|status| Holder::Remote(Listed::Share, status));
+    // A status that may pass, such as 404 or 503, is tried again until the end of the slot. The tests of `signer` cover that.
+    let listing = [200, 400, 412, 413].map(|status| Holder::Remote(Listed::Share, status));
     for holder in [Holder::Keystores].into_iter().chain(lacking).chain(listing) {
         let has_share = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, _));
         let is_able = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, 200));

@@ -1,0 +1,153 @@
+//! Carries out the rule of [`repetition`] with a clock.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use repetition::{Next, RequestId, Terms, Try};
+use tokio::time::{Instant, sleep_until};
+
+/// A signer or a beacon node, with its open requests and its budget of repetitions.
+#[derive(Debug)]
+pub struct Party {
+    rule: Mutex<repetition::Party>,
+    started: Instant,
+}
+
+/// One request with all its tries. Dropping it ends the request.
+#[derive(Debug)]
+pub struct Pursuit<'a> {
+    party: &'a Party,
+    id: RequestId,
+}
+
+impl Default for Party {
+    fn default() -> Party {
+        Party { rule: Mutex::default(), started: Instant::now() }
+    }
+}
+
+impl Party {
+    /// Opens a request. The caller sends its first try at once.
+    pub fn pursue(&self, terms: Terms) -> Pursuit<'_> {
+        Pursuit { party: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
+    }
+}
+
+impl Pursuit<'_> {
+    /// Awaits a try, and sends its companion if the rule asks for one. Both need their own time limit.
+    ///
+    /// # Errors
+    /// Only the main try's. An open companion is still awaited if that error `may_concern_duplicate`, because the companion may have
+    /// reached the party first.
+    pub async fn ask<T, E, F>(
+        &self,
+        main: impl Future<Output = Result<T, E>>,
+        companion: impl FnOnce() -> F,
+        may_concern_duplicate: impl Fn(&E) -> bool,
+    ) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, E>>,
+    {
+        let mut main = pin!(main);
+        tokio::select! {
+            biased;
+            result = &mut main => return result.inspect(|_| self.note_answer()),
+            true = self.wait_for(repetition::Party::next_companion) => {}
+        }
+
+        // Few requests get a companion, so the others need no room for it.
+        let mut companion = Box::pin(async {
+            let answer = companion().await.ok()?;
+            self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
+            Some(answer)
+        });
+        let result = tokio::select! {
+            biased;
+            result = &mut main => result,
+            answer = &mut companion => {
+                return match answer {
+                    Some(answer) => Ok(answer),
+                    None => main.await.inspect(|_| self.note_answer()),
+                };
+            }
+        };
+
+        match result {
+            Err(error) if may_concern_duplicate(&error) => companion.await.ok_or(error),
+            result => result.inspect(|_| self.note_answer()),
+        }
+    }
+
+    /// Notes the success of a try that did not go through [`Pursuit::ask`].
+    pub fn note_answer(&self) {
+        self.party.rule.lock().note_answer(self.id, Try::Main, self.now());
+    }
+
+    /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
+    pub async fn wait_for_next_try(&self, retry_after: Option<Duration>) -> bool {
+        self.party.rule.lock().note_failure(self.id, retry_after, self.now());
+        self.wait_for(repetition::Party::next_try).await
+    }
+
+    async fn wait_for(&self, next: fn(&mut repetition::Party, RequestId, Duration) -> Next) -> bool {
+        loop {
+            let next = next(&mut self.party.rule.lock(), self.id, self.now());
+            match next {
+                Next::Send => return true,
+                Next::Never => return false,
+                Next::WaitUntil(moment) => sleep_until(self.party.started + moment).await,
+            }
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.party.started.elapsed()
+    }
+}
+
+impl Drop for Pursuit<'_> {
+    fn drop(&mut self) {
+        self.party.rule.lock().end(self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use repetition::{Pauses, Priority};
+    use tokio::sync::Notify;
+
+    use super::*;
+
+    const TERMS: Terms = Terms {
+        kind: "block",
+        priority: Priority::Block,
+        patience: Duration::ZERO,
+        pauses: Pauses::between_ms(1, 1),
+        lifetime: Duration::from_secs(3_600),
+    };
+
+    #[tokio::test]
+    async fn a_companion_supplies_an_answer_but_never_a_failure_whichever_ends_first() {
+        let cases = [(Ok(1), Err(2), Ok(1)), (Err(1), Ok(2), Ok(2)), (Err(1), Err(2), Err(1))];
+        for (of_main, of_companion, expected) in cases {
+            for does_main_end_first in [false, true] {
+                let is_companion_sent = Notify::new();
+                let has_main_ended = Notify::new();
+                let main = async {
+                    is_companion_sent.notified().await;
+                    has_main_ended.notify_one();
+                    of_main
+                };
+                let companion = || async {
+                    is_companion_sent.notify_one();
+                    if does_main_end_first {
+                        has_main_ended.notified().await;
+                    }
+                    of_companion
+                };
+                assert_eq!(Party::default().pursue(TERMS).ask(main, companion, |_| true).await, expected);
+            }
+        }
+    }
+}

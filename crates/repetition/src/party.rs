@@ -1,0 +1,201 @@
+//! The open requests to one signer or beacon node, and when each is repeated.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::budget::{Budget, Priority};
+use crate::pauses::{Pauses, with_retry_after};
+use crate::queue::Queue;
+
+/// A request that waits for what happens to other requests looks again after this time.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
+
+/// How one request is pursued.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// Requests of one kind take about the same time, and share a queue.
+    pub kind: &'static str,
+    /// What the loss of the answer costs.
+    pub priority: Priority,
+    /// No companion is sent before this time has passed.
+    pub patience: Duration,
+    /// The pauses after failures.
+    pub pauses: Pauses,
+    /// For how long the answer keeps its value.
+    pub lifetime: Duration,
+}
+
+/// Names an open request. The methods of [`Party`] panic if it has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId(u64);
+
+/// One of the two copies of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Try {
+    /// The first try, or a fresh one after a failure.
+    Main,
+    /// The copy that goes beside an unanswered one.
+    Companion,
+}
+
+/// Whether to send a repetition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Send it now. The budget has paid for it.
+    Send,
+    /// Ask the rule again at this moment.
+    WaitUntil(Duration),
+    /// Send none.
+    Never,
+}
+
+/// One signer or beacon node.
+#[derive(Debug, Default)]
+pub struct Party {
+    budget: Budget,
+    queues: BTreeMap<&'static str, Queue>,
+    requests: BTreeMap<RequestId, Request>,
+    /// How many tries were sent.
+    tries: u64,
+}
+
+#[derive(Debug)]
+struct Request {
+    terms: Terms,
+    until: Duration,
+    main: Sent,
+    companion: Option<Sent>,
+    /// Whether it has found no open request of its kind.
+    was_alone: bool,
+    /// When a request of its kind that was sent later was first answered.
+    overtaken_at: Option<Duration>,
+    failures: u32,
+    /// The end of the pause after the latest failure.
+    paused_until: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sent {
+    at: Duration,
+    /// Its place among all tries.
+    number: u64,
+}
+
+impl Party {
+    /// Notes that a request is sent for the first time. It is open until [`Party::end`].
+    pub fn begin(&mut self, terms: Terms, now: Duration) -> RequestId {
+        self.budget.note_request();
+        self.tries += 1;
+
+        let id = RequestId(self.tries);
+        let request = Request {
+            terms,
+            until: now.saturating_add(terms.lifetime),
+            main: Sent { at: now, number: self.tries },
+            companion: None,
+            was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
+            overtaken_at: None,
+            failures: 0,
+            paused_until: now,
+        };
+        self.requests.insert(id, request);
+        id
+    }
+
+    /// Whether an unanswered request gets its companion now.
+    ///
+    /// While the party works through earlier requests, this one is in its queue, and a companion would only lengthen that. The request
+    /// seems lost if a later one has overtaken it, or if the answers have stopped. A block has no time for such evidence.
+    pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
+        let request = self.requests.get_mut(&id).expect("the request is open");
+        let queue = self.queues.entry(request.terms.kind).or_default();
+        if request.companion.is_some() || now >= request.until {
+            return Next::Never;
+        }
+
+        let earliest = request.main.at + request.terms.patience;
+        let patience = request.terms.patience.max(queue.longest_gap * 3 / 2);
+        let due = match (request.terms.priority, request.overtaken_at) {
+            (Priority::Block, _) => earliest,
+            (Priority::Usual, Some(overtaken_at)) => overtaken_at + patience,
+            (Priority::Usual, None) => {
+                (request.main.at.max(queue.answered_at) + patience).max(queue.next_companion_at)
+            }
+        };
+        if now < due || !self.budget.spend(request.terms.priority, request.failures == 0, now) {
+            return Next::WaitUntil(if now < earliest { earliest } else { now + LOOK_AGAIN });
+        }
+
+        self.tries += 1;
+        request.companion = Some(Sent { at: now, number: self.tries });
+        queue.note_companion(now);
+        Next::Send
+    }
+
+    /// Notes that a try has brought the answer.
+    pub fn note_answer(&mut self, id: RequestId, by: Try, now: Duration) {
+        let request = &self.requests[&id];
+        let Terms { kind, priority, .. } = request.terms;
+        let sent = match (by, request.companion) {
+            (Try::Companion, Some(companion)) => companion,
+            _ => request.main,
+        };
+        if by == Try::Companion || request.failures > 0 {
+            self.budget.refund(priority);
+        }
+        self.queues.entry(kind).or_default().note_answer(sent.at, request.was_alone, now);
+
+        for other in self.requests.values_mut() {
+            if other.terms.kind == kind && other.main.number < sent.number {
+                other.overtaken_at.get_or_insert(now);
+            }
+        }
+    }
+
+    /// Notes that the main try has failed in a way that may pass. The party may have named a pause.
+    pub fn note_failure(&mut self, id: RequestId, retry_after: Option<Duration>, now: Duration) {
+        let request = self.requests.get_mut(&id).expect("the request is open");
+        let queue = self.queues.entry(request.terms.kind).or_default();
+        let left = request.until.saturating_sub(now);
+
+        let pause = request.terms.pauses.after(request.failures, left);
+        request.paused_until = now + with_retry_after(pause, retry_after, left);
+        request.failures += 1;
+        queue.next_try_at.get_or_insert(now);
+    }
+
+    /// Whether a failed request is tried afresh now.
+    ///
+    /// While all requests of a kind fail, one try in each pause shows as much as many. So the budget outlasts a party's restart.
+    pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
+        let request = self.requests.get_mut(&id).expect("the request is open");
+        let queue = self.queues.entry(request.terms.kind).or_default();
+        if request.paused_until.max(now) >= request.until {
+            return Next::Never;
+        }
+        if now < request.paused_until {
+            return Next::WaitUntil(request.paused_until);
+        }
+
+        let Terms { priority, pauses, lifetime, .. } = request.terms;
+        let has_turn = priority == Priority::Block || queue.next_try_at.is_none_or(|at| at <= now);
+        if !has_turn || !self.budget.spend(priority, request.failures == 1, now) {
+            return Next::WaitUntil(now + LOOK_AGAIN);
+        }
+
+        if let Some(next_try_at) = &mut queue.next_try_at {
+            let left = request.until - now;
+            *next_try_at = now + pauses.fit(lifetime.saturating_sub(left) / 2, left);
+        }
+        self.tries += 1;
+        request.main = Sent { at: now, number: self.tries };
+        request.companion = None;
+        request.overtaken_at = None;
+        Next::Send
+    }
+
+    /// Forgets a request, with or without an answer.
+    pub fn end(&mut self, id: RequestId) {
+        self.requests.remove(&id);
+    }
+}

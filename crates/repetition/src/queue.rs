@@ -1,0 +1,32 @@
+//! What a party's answers show of its queue for one kind of request. A signer's database, for example, delays only slashable messages.
+
+use std::time::Duration;
+
+/// While a party answers nothing, only one request in so long gets a companion. That one tells a dead connection from a stalled party.
+const SILENT_COMPANION_PAUSE: Duration = Duration::from_secs(12);
+
+#[derive(Debug, Default)]
+pub(crate) struct Queue {
+    pub(crate) answered_at: Duration,
+    /// The longest wait for the next answer, since the queue was last empty.
+    pub(crate) longest_gap: Duration,
+    /// No companion goes into the silence before this moment.
+    pub(crate) next_companion_at: Duration,
+    /// While requests fail, they take turns, and the next try comes at this moment.
+    pub(crate) next_try_at: Option<Duration>,
+}
+
+impl Queue {
+    pub(crate) fn note_answer(&mut self, sent_at: Duration, was_alone: bool, now: Duration) {
+        let gap = now.saturating_sub(sent_at.max(self.answered_at));
+        // A request that was sent later may have ended a moment earlier, so the gap alone would understate the party's time.
+        self.longest_gap = if was_alone { now.saturating_sub(sent_at) } else { gap.max(self.longest_gap) };
+        self.answered_at = now;
+        self.next_companion_at = now;
+        self.next_try_at = None;
+    }
+
+    pub(crate) fn note_companion(&mut self, now: Duration) {
+        self.next_companion_at = now + SILENT_COMPANION_PAUSE;
+    }
+}

@@ -1,0 +1,124 @@
+//! What the rule gets, and what it costs.
+
+use crate::client::{SLOT_MS, TICK_MS, Way, World};
+use crate::server::Habits;
+
+const SEEDS: u64 = 100;
+
+/// The attestations that 1,000 validators make in a slot.
+const OF_1000_VALIDATORS: usize = 32;
+
+/// A signer or a beacon node at up to 80 % of its capacity. Every other one stalls for up to a slot.
+fn seeded(seed: u64) -> World {
+    let mut random = fastrand::Rng::with_seed(seed);
+    let workers = random.usize(1..=4);
+    let rounds = random.usize(2..=16);
+    let load_percent = random.u64(20..=100).min(80);
+    let work_ms = SLOT_MS * load_percent / 100 / rounds as u64 / TICK_MS * TICK_MS;
+    let stall_begins = random.u64(..2 * SLOT_MS);
+    let stall_ms = if seed.is_multiple_of(2) { random.u64(1..SLOT_MS) } else { 0 };
+
+    let habits = Habits {
+        workers,
+        work_ms,
+        refuses_duplicates: random.bool(),
+        stall: stall_begins..stall_begins + stall_ms,
+        ..Habits::default()
+    };
+    World {
+        habits,
+        slots: 12,
+        messages: workers * rounds,
+        patience_ms: if random.bool() { 500 } else { 2_000 },
+        block: None,
+    }
+}
+
+/// Whether this way gets every answer that asking once gets, and lets the queue drain.
+///
+/// No rule can tell a stall from a dead connection without one more request, whose work delays all behind it. So after a stall, answers
+/// count only if asking once gets them with the time of two requests to spare.
+fn is_never_worse(world: &World, way: Way) -> bool {
+    let spare_ms = if world.habits.stall.is_empty() { 0 } else { 2 * world.habits.work_ms };
+    let mut once = world.run(Way::Once).answers;
+    once.retain(|_, at| *at + spare_ms < SLOT_MS);
+
+    let outcome = world.run(way);
+    outcome.has_drained && once.keys().all(|message| outcome.answers.contains_key(message))
+}
+
+fn quick(habits: Habits, messages: usize) -> World {
+    World {
+        habits: Habits { workers: 8, work_ms: TICK_MS, ..habits },
+        slots: 32,
+        messages,
+        patience_ms: 500,
+        block: None,
+    }
+}
+
+#[test]
+fn the_rule_gets_every_duty_that_asking_once_gets() {
+    for world in (0..SEEDS).map(seeded) {
+        assert!(is_never_worse(&world, Way::Rule), "{world:?}");
+    }
+}
+
+#[test]
+fn repeating_at_doubling_intervals_fails_that_comparison_with_every_habit() {
+    for (refuses_duplicates, stalls) in [(false, false), (false, true), (true, false), (true, true)] {
+        let worlds = (0..SEEDS).map(seeded);
+        let mut worlds = worlds.filter(|world| {
+            world.habits.refuses_duplicates == refuses_duplicates && world.habits.stall.is_empty() != stalls
+        });
+        assert!(worlds.any(|world| !is_never_worse(&world, Way::Doubling)));
+    }
+}
+
+#[test]
+fn a_signer_of_1000_validators_at_80_percent_gets_one_request_for_each_signature() {
+    let habits = Habits { workers: 1, work_ms: 300, ..Habits::default() };
+    let outcome = World { habits, ..quick(Habits::default(), OF_1000_VALIDATORS) }.run(Way::Rule);
+    assert_eq!((outcome.answers.len(), outcome.requests), (1_024, 1_024));
+}
+
+#[test]
+fn lost_requests_and_an_outage_cost_no_duty_with_few_validators_or_many() {
+    for messages in [1, OF_1000_VALIDATORS, 10 * OF_1000_VALIDATORS] {
+        for habits in [
+            Habits { lost: [0].into(), ..Habits::default() },
+            Habits { lost: (0..messages).collect(), ..Habits::default() },
+            Habits { outage: 0..100, ..Habits::default() },
+            Habits { outage: 0..5_000, ..Habits::default() },
+        ] {
+            let world = World { slots: 1, ..quick(habits, messages) };
+            assert_eq!(world.run(Way::Rule).answers.len(), messages, "{world:?}");
+        }
+    }
+}
+
+#[test]
+fn keys_that_are_gone_for_good_take_about_a_tenth_and_leave_a_block_its_tries() {
+    let block = 31 * OF_1000_VALIDATORS;
+    let mut habits = Habits {
+        unknown: (0..1_024).collect(),
+        outage: 31 * SLOT_MS..31 * SLOT_MS + 1_800,
+        ..Habits::default()
+    };
+    habits.unknown.remove(&block);
+
+    let outcome = World { block: Some(block), ..quick(habits, OF_1000_VALIDATORS) }.run(Way::Rule);
+    let trickle_and_first_budget = 3 * 32 + 40;
+    assert!(outcome.requests <= 1_024 * 11 / 10 + trickle_and_first_budget, "{outcome:?}");
+    assert!(outcome.answers[&block] < 2_300, "{outcome:?}");
+}
+
+#[test]
+fn a_key_that_is_gone_for_good_does_not_keep_another_from_its_second_try() {
+    let habits = Habits {
+        unknown: (0..128).step_by(4).collect(),
+        outage: 31 * SLOT_MS..31 * SLOT_MS + 1,
+        ..Habits::default()
+    };
+    assert_eq!(quick(habits, 4).run(Way::Rule).answers.len(), 3 * 32);
+}
