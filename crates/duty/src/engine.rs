@@ -336,6 +336,11 @@ impl Engine {
         self.duties.forget_cached_times();
     }
 
+    /// Adds the known duties that a beacon node's response omits, as [`Input::Resolved`] does. This is for other readers of the response.
+    pub fn add_omitted_duties(&self, duties: &mut crate::EpochDuties) {
+        self.schedule.add_omitted(duties);
+    }
+
     /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {

@@ -131,8 +131,17 @@ impl Schedule {
         resolved.is_some_and(|resolved| !resolved.unknown.contains(&told))
     }
 
+    /// Adds the known duties that a response omits. Duties only grow while their dependent root stands.
+    pub(crate) fn add_omitted(&self, duties: &mut EpochDuties) {
+        if let Some(known) = self.epochs.get(&duties.epoch) {
+            known.add_omitted(duties);
+        }
+    }
+
     /// Sets the duties of an epoch.
     pub(crate) fn resolve(&mut self, window: &Window, now: Time, mut duties: EpochDuties) {
+        self.add_omitted(&mut duties);
+
         let due = window.due(Duty::new(window.slot_at(now), DutyKind::Attester));
         let are_stale = now < due && self.has_superseded_attesters(window, &duties);
         if are_stale {

@@ -63,6 +63,8 @@ pub struct RemoteSigner {
 #[derive(Debug, Default)]
 struct Listed {
     shares: BTreeSet<GroupKey>,
+    /// Those of the list before. A signer that reloads its keys lists none for a moment, so only two lists in a row take a share away.
+    former_shares: BTreeSet<GroupKey>,
     whole_keys: BTreeSet<GroupKey>,
 }
 
@@ -155,7 +157,9 @@ impl RemoteSigner {
         let found: BTreeSet<GroupKey> = shares.filter(|key| !whole_keys.contains(key)).collect();
         let missing = self.shares.keys().filter(|key| !found.contains(key)).copied().collect();
         let whole_key = whole_keys.first().copied();
-        *self.listed.write() = Listed { shares: found.clone(), whole_keys };
+
+        let mut listed = self.listed.write();
+        *listed = Listed { shares: found.clone(), former_shares: &listed.shares - &whole_keys, whole_keys };
         match whole_key {
             Some(key) => Err(SignerError::WholeKey { signer: self.connection.signer.clone(), key }),
             None => Ok(RemoteKeys { found, missing }),
@@ -216,7 +220,8 @@ impl Signer for RemoteSigner {
     }
 
     fn validators(&self) -> BTreeSet<GroupKey> {
-        self.listed.read().shares.clone()
+        let listed = self.listed.read();
+        &listed.shares | &listed.former_shares
     }
 
     fn is_remote(&self) -> bool {

@@ -27,6 +27,7 @@ pub(crate) struct Request {
     pub(crate) tries: u8,
     /// `None` while the request is running.
     pub(crate) ended_at: Option<Time>,
+    /// Its latest answer in this inquiry. That stays usable while a further request runs, and if that fails.
     pub(crate) answer: Option<(Value, FetchInfo)>,
 }
 
@@ -44,11 +45,15 @@ impl Inquiry {
 
     fn forget_answers(&mut self) {
         self.requests.retain(|_, request| request.ended_at.is_none());
+        for running in self.requests.values_mut() {
+            running.answer = None;
+        }
     }
 
     pub(crate) fn ask(&mut self, source: BeaconNodeId, head: Option<Root>, now: Time) {
         let tries = self.request(source).map_or(0, |request| request.tries).saturating_add(1);
-        self.requests.insert(source, Request { at: now, head, tries, ended_at: None, answer: None });
+        let answer = self.requests.remove(&source).and_then(|earlier| earlier.answer);
+        self.requests.insert(source, Request { at: now, head, tries, ended_at: None, answer });
     }
 
     pub(crate) fn request(&self, source: BeaconNodeId) -> Option<&Request> {
@@ -64,7 +69,7 @@ impl Inquiry {
     pub(crate) fn end(&mut self, source: BeaconNodeId, answer: Option<(Value, FetchInfo)>, now: Time) {
         if let Some(request) = self.requests.get_mut(&source) {
             request.ended_at = Some(now);
-            request.answer = answer;
+            request.answer = answer.or(request.answer.take());
         }
     }
 

@@ -209,8 +209,9 @@ impl Engine {
         let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
             let newer_by = head_slot(other).0.saturating_sub(slot.0);
             let patience_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
-            let is_better =
-                local.is_believed(other) && local.answers(other, now) && (newer_by > 0 || !is_believed);
+            let is_better = local.is_believed(other)
+                && local.answers(other, now)
+                && (newer_by > 0 || !is_believed || other == id);
             if is_better { Some(asked_at.plus_ms(patience_ms)) } else { None }
         };
         match inquiry.running().filter_map(awaited_until).filter(|until| now < *until).min() {

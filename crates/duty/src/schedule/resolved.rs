@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{AttesterDuty, Root, Slot, ValidatorIndex};
 
-use crate::{DutyKind, ProposerSlot, SyncMember};
+use crate::{DutyKind, EpochDuties, PayloadMember, ProposerSlot, SyncMember};
 
 #[derive(Debug)]
 pub(super) struct Resolved {
@@ -37,6 +37,27 @@ pub(super) struct Resolved {
 pub(super) type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {
+    /// Adds the duties that a later response leaves out, although the block on which they depend is the same.
+    pub(super) fn add_omitted(&self, later: &mut EpochDuties) {
+        let root = self.proposer_dependent_root;
+        if !root.is_zero() && root == later.proposer_dependent_root {
+            add_missing(&mut later.proposers, self.proposers.values().cloned(), |proposer| proposer.slot);
+        }
+
+        let root = self.attester_dependent_root;
+        if root.is_zero() || root != later.attester_dependent_root {
+            return;
+        }
+        let attesters = self.attesters.values().flat_map(BTreeMap::values).cloned();
+        add_missing(&mut later.attesters, attesters, |attester| attester.validator_index);
+        add_missing(&mut later.sync_members, self.sync_members.values().cloned(), |member| member.validator);
+
+        let members = self.payload_committee.iter().flat_map(|(&slot, members)| {
+            members.iter().map(move |(&key, &validator)| PayloadMember { slot, key, validator })
+        });
+        add_missing(&mut later.payload_committee, members, |member| member.validator);
+    }
+
     /// Keeps the former duties of every kind that the new response lacks.
     pub(super) fn complete_with(&mut self, former: Resolved) {
         let is_former = |kind| self.unknown.contains(&kind) && !former.unknown.contains(&kind);
@@ -76,4 +97,9 @@ impl Resolved {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)
     }
+}
+
+fn add_missing<T, K: Ord>(later: &mut Vec<T>, known: impl Iterator<Item = T>, key_of: impl Fn(&T) -> K) {
+    let listed: BTreeSet<K> = later.iter().map(&key_of).collect();
+    later.extend(known.filter(|duty| !listed.contains(&key_of(duty))));
 }

@@ -180,6 +180,26 @@ fn the_next_proposers_of_gloas_are_asked_for_until_just_before_their_epoch() {
 }
 
 #[test]
+fn duties_only_grow_while_their_dependent_root_stands() {
+    let (slot, key, validator) = (Slot(9), GroupKey(KEY), ValidatorIndex(0));
+    let whole = EpochDuties {
+        proposers: vec![ProposerSlot { slot, key, validator }],
+        sync_members: vec![SyncMember { key, validator, subcommittees: Default::default() }],
+        payload_committee: vec![PayloadMember { slot, key, validator }],
+        ..duties(1, 1, &[9])
+    };
+    let mut schedule = Schedule::default();
+    schedule.resolve(&window(), at(6, 0), whole.clone());
+    schedule.resolve(&window(), at(8, 0), duties(1, 1, &[]));
+
+    for (root, expected) in [(1, whole), (2, duties(1, 2, &[]))] {
+        let mut response = duties(1, root, &[]);
+        schedule.add_omitted(&mut response);
+        assert_eq!(response, expected);
+    }
+}
+
+#[test]
 fn an_epoch_is_asked_for_once_a_slot_until_it_is_known() {
     let (window, mut schedule) = (window(), Schedule::default());
     assert_eq!(schedule.wanted(&window, at(8, 0)), [Epoch(1)]);
@@ -257,7 +277,11 @@ fn a_kind_of_duties_that_is_not_told_is_asked_for_in_each_slot_and_costs_no_othe
     schedule.set_head(&window, head(10, 1));
     schedule.resolve(&window, at(10, 1), duties(1, 1, &[]));
     assert_eq!(schedule.wanted(&window, at(11, 0)), [], "all is told");
-    assert_eq!(schedule.attesters(&window, Slot(10)).map(BTreeMap::len), Some(0));
+    assert_eq!(
+        schedule.attesters(&window, Slot(10)).map(BTreeMap::len),
+        Some(1),
+        "the dependent root stands"
+    );
 }
 
 #[test]

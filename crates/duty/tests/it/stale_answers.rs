@@ -17,8 +17,8 @@ use crate::several::{THREE, assert_right_votes, change_all, conditions, decided_
 const ONE: &[Role] = &[Role::Main];
 const ANNOUNCED_MS: i64 = 1_000;
 
-/// Runs through the slot, whose block all beacon nodes announce `lag_ms` before they serve it. One node is dead.
-fn with_lag(roles: &[Role], slot: u64, lag_ms: i64) -> World {
+/// Runs until all beacon nodes have announced the slot's block, which they do not serve yet. One node is dead.
+fn announced_but_not_served(roles: &[Role], slot: u64) -> World {
     let mut world = World::new(Settings { head_ms: None, ..each_with(roles) });
     world.run_until_slot(2);
     world.crash(3);
@@ -32,6 +32,12 @@ fn with_lag(roles: &[Role], slot: u64, lag_ms: i64) -> World {
             }
         }
     }
+    world
+}
+
+/// Runs through the slot, whose block all beacon nodes announce `lag_ms` before they serve it.
+fn with_lag(roles: &[Role], slot: u64, lag_ms: i64) -> World {
+    let mut world = announced_but_not_served(roles, slot);
     world.run_until(world.at(slot, ANNOUNCED_MS + lag_ms));
     for position in 0..roles.len() {
         change_all(&mut world, position, |beacon| beacon.lacks_block = None);
@@ -64,6 +70,17 @@ fn data_that_stays_old_is_voted_for_when_it_is_due_after_few_requests() {
     assert_eq!(world.vote_in(5).map(|vote| vote.beacon_block_root), Some(block_root(Slot(4), 0)));
     assert!((3_999..4_200).contains(&decided_ms(&world, 5)));
     assert!(requests(&world, 5) <= 6, "{}", requests(&world, 5));
+}
+
+#[test]
+fn old_data_is_voted_for_if_all_further_requests_fail() {
+    let mut world = announced_but_not_served(ONE, 5);
+    world.run_until(world.at(5, ANNOUNCED_MS + 100));
+    change_all(&mut world, 0, |beacon| beacon.is_up = false);
+    world.run_until_slot(6);
+
+    assert!(requests(&world, 5) > 1);
+    assert!((3_999..4_600).contains(&decided_ms(&world, 5)));
 }
 
 #[test]

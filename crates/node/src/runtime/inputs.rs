@@ -8,7 +8,10 @@ use crate::backend::EngineRequest;
 use crate::fees::PeerNews;
 
 impl Runtime {
-    pub(super) fn on_job_result(&mut self, input: Input) {
+    pub(super) fn on_job_result(&mut self, mut input: Input) {
+        if let Input::Resolved(duties) = &mut input {
+            self.parts.engine.add_omitted_duties(duties);
+        }
         let stored_exits = self.take_submittable_exits(&input);
         self.delete_published_exits(&input);
         if let Input::Published { duty, .. } = &input

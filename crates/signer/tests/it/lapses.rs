@@ -165,3 +165,27 @@ async fn a_firewall_that_has_forgotten_all_kept_connections_costs_no_signature()
     assert_eq!(signers.sign(reveals(8, PATIENCE)).await, vec![Ok(SIGNATURE); 8]);
     assert_eq!(signers.sign(reveals(1, PATIENCE)).await, [Ok(SIGNATURE)]);
 }
+
+#[tokio::test]
+async fn only_two_lists_in_a_row_take_a_key_share_away_but_a_whole_key_does_at_once() {
+    let lists = [
+        json!([share(1)]),
+        json!([]),
+        json!([share(1)]),
+        json!([]),
+        json!([]),
+        json!([share(1)]),
+        json!([key(1)]),
+    ];
+    let lists = std::sync::Mutex::new(lists.into_iter());
+    let server = Server::start(move |_| {
+        answer(200, &lists.lock().expect("no panic").next().expect("a list").to_string())
+    })
+    .await;
+    let signer = RemoteSigner::new(config(&server.url), &lock(1), spec()).expect("a sound address");
+
+    for expected in [1, 1, 1, 1, 0, 1, 0] {
+        let _ = signer.refresh().await;
+        assert_eq!(signer.validators().len(), expected);
+    }
+}
