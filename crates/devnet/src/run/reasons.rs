@@ -19,6 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The log message for a missed duty.
 const LINE: &str = "duty missed";
 
+/// No node logs a reason for such a block, since it was published.
+const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";
+
 /// The logged reasons, by duty and key.
 #[derive(Clone, Debug, Default)]
 struct Reasons {
@@ -35,15 +38,28 @@ pub(super) async fn explain(nodes: &Nodes, chain: &ObservedChain, tally: &Tally)
     let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch + 2));
     let key = |missed: &Missed| missed.validator.and_then(|validator| chain.key(validator));
     let mut reasons = read(nodes);
-    let known = async {
-        while !tally.missed.iter().all(|missed| reasons.given(missed, key(missed)).is_some()) {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            reasons = read(nodes);
-        }
-    };
+    let known =
+        async {
+            while !tally.missed.iter().all(|missed| {
+                tally.is_late_block(missed.duty) || reasons.given(missed, key(missed)).is_some()
+            }) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                reasons = read(nodes);
+            }
+        };
     // After the timeout, the report shows the missing reasons as unknown.
     let _ = tokio::time::timeout(epoch.min(TIMEOUT), known).await;
-    tally.missed.iter().map(|missed| reasons.of(missed, key(missed))).collect()
+    tally
+        .missed
+        .iter()
+        .map(|missed| {
+            if tally.is_late_block(missed.duty) {
+                LATE_BLOCK.to_owned()
+            } else {
+                reasons.of(missed, key(missed))
+            }
+        })
+        .collect()
 }
 
 /// Describes missed duties with one line for each cause. A cause of several duties names their kinds and slots.

@@ -1,6 +1,6 @@
 //! Adds up the results of the slots.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duty::{Duty, DutyKind};
 use eth::{Slot, Spec, ValidatorIndex};
@@ -17,7 +17,7 @@ const MISSED_KEPT: usize = 64;
 pub struct Duties {
     /// Expected duties.
     pub expected: u64,
-    /// Those that arrived.
+    /// Those that arrived. A block has to arrive before attestations are due.
     pub done: u64,
     /// Those that arrived after their slot.
     pub late: u64,
@@ -70,6 +70,8 @@ pub struct Tally {
     pub missed: Vec<Missed>,
     /// The number of missed duties in each slot that has any.
     pub missed_by_slot: BTreeMap<Slot, u64>,
+    /// The slots whose blocks count as missed, because they arrived after attestations were due.
+    pub late_blocks: BTreeSet<Slot>,
 }
 
 impl Duties {
@@ -106,12 +108,25 @@ impl Tally {
         self.duties.values().map(Duties::missed).sum()
     }
 
+    /// Whether the duty is a block that has arrived, but too late.
+    pub(super) fn is_late_block(&self, duty: Duty) -> bool {
+        duty.kind == DutyKind::Proposer && self.late_blocks.contains(&duty.slot)
+    }
+
     /// Adds a completed slot.
     pub(super) fn add(&mut self, slot: Slot, record: &Record, spec: &Spec) {
         self.slots += 1;
         for due in &record.due {
-            self.duties.entry(due.kind).or_default().add(due, spec.slot_duration_ns(), record.is_timed);
-            if due.arrived_ns.is_some() {
+            let duties = self.duties.entry(due.kind).or_default();
+            duties.add(due, spec.slot_duration_ns(), record.is_timed);
+
+            // The embedded chain takes a late block, but a real one would orphan it.
+            let is_late_block =
+                due.kind == DutyKind::Proposer && due.arrived_ns > Some(spec.attestation_due_ns(slot));
+            if is_late_block {
+                duties.done -= 1;
+                self.late_blocks.insert(slot);
+            } else if due.arrived_ns.is_some() {
                 continue;
             }
             *self.missed_by_slot.entry(slot).or_default() += 1;
@@ -152,6 +167,27 @@ mod tests {
     fn due(kind: DutyKind, arrived_ms: Option<i64>, included: Option<bool>) -> Due {
         let arrived_ns = arrived_ms.map(|ms| ms * 1_000_000);
         Due { kind, validator: Some(ValidatorIndex(7)), begin_ns: Some(100_000_000), arrived_ns, included }
+    }
+
+    #[test]
+    fn a_block_after_the_time_of_attestations_is_missed() {
+        let spec = ChainConfig::interop(eth::Preset::Minimal, 12_000, 0, 4).spec();
+        let mut tally = Tally::default();
+        for (slot, arrived_ms) in [(1, Some(3_900)), (2, Some(4_100)), (3, None)] {
+            let due = vec![due(DutyKind::Proposer, arrived_ms, None)];
+            let record = Record {
+                due,
+                block: None,
+                sync_bits: None,
+                right_heads: None,
+                wrong_votes: None,
+                is_timed: true,
+            };
+            tally.add(Slot(slot), &record, &spec);
+        }
+        assert_eq!(tally.missed_count(), 2);
+        assert_eq!(tally.missed_by_slot, [(Slot(2), 1), (Slot(3), 1)].into());
+        assert_eq!(tally.late_blocks, [Slot(2)].into());
     }
 
     #[test]
