@@ -145,6 +145,12 @@ step_lapses() {
     devnet "${cluster[@]}" --beacon-fault "0=first-$lapse@3"
     devnet "${cluster[@]}" --beacon-fault "0=first-$lapse@5" --fork gloas@1
   done
+
+  # A solo validator that waits for such a beacon node makes every attestation. Other duties may be lost.
+  for lapse in slow:2500 refuses-once; do
+    { target/debug/phalanx devnet --json --signer own --validators 8 --slots 3 --slot-ms 12000 --beacon-fault "all=$lapse@1" || true; } |
+      python3 -c 'import json, sys; sys.exit(json.load(sys.stdin)["duties"]["attestations"]["missed"])'
+  done
 }
 
 step_specification() {

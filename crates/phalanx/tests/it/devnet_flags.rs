@@ -98,13 +98,3 @@ fn a_block_that_all_beacon_nodes_keep_is_missed() {
     let report = report(2_000, &["--beacon-fault=all=keeps-blocks", "--slots=1"]);
     assert_eq!(report["duties"]["proposals"]["missed"], 1, "{report:#}");
 }
-
-/// A solo validator that waits for such a beacon node makes every attestation.
-#[test]
-#[ignore = "waits for slots"]
-fn beacon_nodes_that_answer_each_route_late_or_refuse_it_once_cost_no_attestation() {
-    for fault in ["--beacon-fault=all=slow:2500@1", "--beacon-fault=all=refuses-once@1"] {
-        let report = report(12_000, &[fault, "--slots=3"]);
-        assert_eq!(report["duties"]["attestations"]["missed"], 0, "{fault}: {report:#}");
-    }
-}

@@ -1,25 +1,22 @@
 //! A snapshot from before a change, whose node knows no address of any peer.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Cluster, wait_for_ceremony_and_switch};
+use super::Cluster;
 use crate::program::Running;
 
-#[test]
-#[ignore = "waits for slots"]
-fn a_snapshot_that_cannot_dial_is_told_of_its_end_by_the_peers_that_dial_it() {
-    let cluster = Cluster::with_slots_of(1_500);
+/// Copies the directory of node 3.
+pub(super) fn take(cluster: &Cluster) -> PathBuf {
     let snapshot = cluster.place.path().join("snapshot");
     let copied = Command::new("cp").arg("-a").arg(cluster.directory(3)).arg(&snapshot).status();
     assert!(copied.expect("cp runs").success());
-    let mut nodes = Vec::from([0, 1, 2, 3].map(|node| cluster.start(node)));
-    cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
-    for node in &mut nodes {
-        wait_for_ceremony_and_switch(node);
-    }
+    snapshot
+}
 
-    drop(nodes.pop());
+/// Starts the snapshot in place of the stopped node 3. It cannot dial, so the peers that dial it have to tell it of its end.
+pub(super) fn assert_is_told_of_its_end(cluster: &Cluster, snapshot: &Path) {
     fs::remove_dir_all(cluster.directory(3)).expect("it was there");
     fs::rename(snapshot, cluster.directory(3)).expect("it is moved");
     let mut command =

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 
-use super::Cluster;
+use super::{Cluster, snapshot};
 use crate::process::wait_until;
 use crate::program::Running;
 use crate::web::{Answer, serve};
@@ -63,9 +63,10 @@ fn a_start_imports_what_the_keymanager_lacks_also_after_a_restore() {
 
 #[test]
 #[ignore = "waits for slots"]
-fn the_next_lock_is_verified_and_a_keymanager_gets_its_keystores_before_the_switch() {
+fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_ends_a_snapshot() {
     // Two imports have to fit between the ceremony and the switch, and each takes many seconds on a busy machine.
     let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(2_000));
+    let snapshot = snapshot::take(&cluster);
     let former_shares = super::keystores(&cluster.directory(0));
     held.lock().expect("nothing panics").clone_from(&former_shares);
     let token = cluster.place.path().join("token");
@@ -108,4 +109,7 @@ fn the_next_lock_is_verified_and_a_keymanager_gets_its_keystores_before_the_swit
     let shares = [former_shares, super::keystores(&cluster.directory(0))].concat();
     assert_eq!(*held.lock().expect("nothing panics"), shares);
     assert!(!nodes[0].heard().contains("bearer-4711"), "{}", nodes[0].heard());
+
+    drop(nodes.pop());
+    snapshot::assert_is_told_of_its_end(&cluster, &snapshot);
 }
