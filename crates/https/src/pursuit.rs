@@ -43,39 +43,41 @@ impl Pursuit<'_> {
     pub async fn ask<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,
-        companion: impl FnOnce() -> F,
+        companion: impl Fn() -> F,
         may_concern_duplicate: impl Fn(&E) -> bool,
     ) -> Result<T, E>
     where
         F: Future<Output = Result<T, E>>,
     {
         let mut main = pin!(main);
-        tokio::select! {
-            biased;
-            result = &mut main => return result.inspect(|_| self.note_answer()),
-            true = self.wait_for(repetition::Party::next_companion) => {}
-        }
-
-        // Few requests get a companion, so the others need no room for it.
-        let mut companion = Box::pin(async {
-            let answer = companion().await.ok()?;
-            self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
-            Some(answer)
-        });
-        let result = tokio::select! {
-            biased;
-            result = &mut main => result,
-            answer = &mut companion => {
-                return match answer {
-                    Some(answer) => Ok(answer),
-                    None => main.await.inspect(|_| self.note_answer()),
-                };
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut main => return result.inspect(|_| self.note_answer()),
+                true = self.wait_for(repetition::Party::next_companion) => {}
             }
-        };
 
-        match result {
-            Err(error) if may_concern_duplicate(&error) => companion.await.ok_or(error),
-            result => result.inspect(|_| self.note_answer()),
+            // Few requests get a companion, so the others need no room for it.
+            let mut companion = Box::pin(companion());
+            let note_companions_answer =
+                |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
+            tokio::select! {
+                biased;
+                result = &mut main => {
+                    return match result {
+                        Err(error) if may_concern_duplicate(&error) => {
+                            companion.await.inspect(note_companions_answer).or(Err(error))
+                        }
+                        result => result.inspect(|_| self.note_answer()),
+                    };
+                }
+                result = &mut companion => match result {
+                    Ok(_) => return result.inspect(note_companions_answer),
+                    // The party has the main try, so no further companion can help.
+                    Err(error) if may_concern_duplicate(&error) => {}
+                    Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
+                },
+            }
         }
     }
 
@@ -126,6 +128,16 @@ mod tests {
         pauses: Pauses::between_ms(1, 1),
         lifetime: Duration::from_secs(3_600),
     };
+
+    #[tokio::test]
+    async fn another_companion_takes_the_place_of_one_that_has_failed() {
+        let results = Mutex::new(vec![Ok(7), Err(503)]);
+        let companion = || async { results.lock().pop().expect("none follows the answer") };
+        assert_eq!(
+            Party::default().pursue(TERMS).ask(std::future::pending(), companion, |_| false).await,
+            Ok(7)
+        );
+    }
 
     #[tokio::test]
     async fn a_companion_supplies_an_answer_but_never_a_failure_whichever_ends_first() {

@@ -58,10 +58,10 @@ impl Budget {
         true
     }
 
-    /// A repetition that brings the answer was no waste. So a party that has recovered soon gets all that is waiting.
-    pub(crate) fn refund(&mut self, priority: Priority) {
+    /// Repetitions that end with the answer were no waste. So a party that has recovered soon gets all that is waiting.
+    pub(crate) fn refund(&mut self, priority: Priority, repetitions: u32) {
         let spent = self.account(priority);
-        *spent = spent.saturating_sub(COST);
+        *spent = spent.saturating_sub(u64::from(repetitions) * COST);
     }
 
     fn earn(&mut self, amount: u64) {

@@ -122,7 +122,9 @@ impl Party {
                 (request.main.at.max(queue.answered_at) + patience).max(queue.next_companion_at)
             }
         };
-        if now < due || !self.budget.spend(request.terms.priority, request.failures == 0, now) {
+        if now < due.max(request.paused_until)
+            || !self.budget.spend(request.terms.priority, request.failures == 0, now)
+        {
             return Next::WaitUntil(if now < earliest { earliest } else { now + LOOK_AGAIN });
         }
 
@@ -140,9 +142,7 @@ impl Party {
             (Try::Companion, Some(companion)) => companion,
             _ => request.main,
         };
-        if by == Try::Companion || request.failures > 0 {
-            self.budget.refund(priority);
-        }
+        self.budget.refund(priority, request.failures + u32::from(by == Try::Companion));
         self.queues.entry(kind).or_default().note_answer(sent.at, request.was_alone, now);
 
         for other in self.requests.values_mut() {
@@ -162,6 +162,18 @@ impl Party {
         request.paused_until = now + with_retry_after(pause, retry_after, left);
         request.failures += 1;
         queue.next_try_at.get_or_insert(now);
+    }
+
+    /// Notes that the companion has failed in a way that may pass. It is in no queue then, so another can take its place after a pause.
+    pub fn note_failed_companion(&mut self, id: RequestId, now: Duration) {
+        let request = self.requests.get_mut(&id).expect("the request is open");
+        let queue = self.queues.entry(request.terms.kind).or_default();
+
+        let pause =
+            request.terms.pauses.fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
+        request.paused_until = now + pause;
+        request.companion = None;
+        queue.next_companion_at = request.paused_until;
     }
 
     /// Whether a failed request is tried afresh now.

@@ -2,8 +2,13 @@
 
 use std::time::Duration;
 
-/// While a party answers nothing, only one request in so long gets a companion. That one tells a dead connection from a stalled party.
-const SILENT_COMPANION_PAUSE: Duration = Duration::from_secs(12);
+/// While a party answers nothing, only one request in each of these pauses gets a companion. That one tells a dead connection from a
+/// stalled party.
+const SHORTEST_SILENT_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_SILENT_PAUSE: Duration = Duration::from_secs(12);
+
+/// The first of those pauses lasts as long as so many answers, so that the companions add little to a stalled party's work.
+const ANSWERS_PER_SILENT_PAUSE: u32 = 30;
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
@@ -12,6 +17,8 @@ pub(crate) struct Queue {
     pub(crate) longest_gap: Duration,
     /// No companion goes into the silence before this moment.
     pub(crate) next_companion_at: Duration,
+    /// The pause after the next companion. `None` until an answer has shown how quick the party is.
+    silent_pause: Option<Duration>,
     /// While requests fail, they take turns, and the next try comes at this moment.
     pub(crate) next_try_at: Option<Duration>,
 }
@@ -23,10 +30,13 @@ impl Queue {
         self.longest_gap = if was_alone { now.saturating_sub(sent_at) } else { gap.max(self.longest_gap) };
         self.answered_at = now;
         self.next_companion_at = now;
+        self.silent_pause = Some(SHORTEST_SILENT_PAUSE.max(self.longest_gap * ANSWERS_PER_SILENT_PAUSE));
         self.next_try_at = None;
     }
 
     pub(crate) fn note_companion(&mut self, now: Duration) {
-        self.next_companion_at = now + SILENT_COMPANION_PAUSE;
+        let pause = self.silent_pause.unwrap_or(Duration::MAX).min(LONGEST_SILENT_PAUSE);
+        self.next_companion_at = now + pause;
+        self.silent_pause = Some(2 * pause);
     }
 }

@@ -243,11 +243,26 @@ mod tests {
                 Box::pin(async { vec![result] })
             }
         }
+
+        let genesis = eth::Genesis {
+            genesis_time: 0,
+            genesis_validators_root: eth::Root([0; 32]),
+            genesis_fork_version: eth::Version([0; 4]),
+        };
+        let spec = eth::Spec::local(eth::Preset::Mainnet, genesis, 12_000, eth::Fork::Fulu);
+        let until = Instant::now() + Duration::from_secs(3_600);
         for (status, is_signed) in [(401, true), (429, true), (503, true), (400, false)] {
+            let signers = Signers::new(vec![Arc::new(FailsOnce(Mutex::new(Some(status))))]);
+            let reveal = cluster::Signed::Randao { epoch: eth::Epoch(1) };
+            let order = SigningOrder::unslashable([(KEY, reveal.into())], &spec, until).expect("harmless");
+            assert_eq!(signers.sign(order).await[0].is_ok(), is_signed, "{status}");
+        }
+
+        // No duty depends on a registration, so the operator hears of a wrong token at once.
+        for (status, is_signed) in [(401, false), (429, true), (503, true), (400, false)] {
             let signers = Signers::new(vec![Arc::new(FailsOnce(Mutex::new(Some(status))))]);
             let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
             let consent = custody::Consent::given_by_operator(&[message]);
-            let until = Instant::now() + Duration::from_secs(3_600);
             let order = SigningOrder::registrations(&consent, eth::Version([0; 4]), until);
             assert_eq!(signers.sign(order).await[0].is_ok(), is_signed, "{status}");
         }

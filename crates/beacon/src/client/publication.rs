@@ -323,6 +323,10 @@ impl Client {
             return result;
         }
 
+        tracing::warn!(
+            topic = "bcast", level, %problem,
+            "a beacon node fails at the validator client's broadcast validation, so it gets the usual one"
+        );
         let usual = Call { path: path.to_owned(), ..call.clone() };
         self.exchange_within(limit, endpoint, &usual, &accepted).await
     }

@@ -121,7 +121,10 @@ impl Client {
                     open.has_failed = true;
                     open.wake_at = now;
                 }
-                (Reply::Failure, Try::Companion) => {}
+                (Reply::Failure, Try::Companion) => {
+                    self.party.note_failed_companion(open.id, Duration::from_millis(now));
+                    open.wake_at = now;
+                }
                 (Reply::Refusal, _) => open.is_refused = true,
             }
         }

@@ -88,12 +88,27 @@ fn lost_requests_and_an_outage_cost_no_duty_with_few_validators_or_many() {
         for habits in [
             Habits { lost: [0].into(), ..Habits::default() },
             Habits { lost: (0..messages).collect(), ..Habits::default() },
+            Habits { lost: (0..messages).collect(), outage: 0..800, ..Habits::default() },
             Habits { outage: 0..100, ..Habits::default() },
             Habits { outage: 0..5_000, ..Habits::default() },
         ] {
             let world = World { slots: 1, ..quick(habits, messages) };
             assert_eq!(world.run(Way::Rule).answers.len(), messages, "{world:?}");
         }
+    }
+}
+
+#[test]
+fn a_blackout_of_a_quick_party_costs_only_the_request_whose_companion_is_lost_too() {
+    let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
+    assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_023);
+}
+
+#[test]
+fn a_dead_replica_behind_a_balancer_costs_no_duty() {
+    for replicas in [2, 3] {
+        let habits = Habits { fails_one_in: Some(replicas), ..Habits::default() };
+        assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_024, "{replicas}");
     }
 }
 

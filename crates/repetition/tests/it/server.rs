@@ -15,6 +15,10 @@ pub(crate) struct Habits {
     pub(crate) stall: Range<u64>,
     /// It fails each request at once then.
     pub(crate) outage: Range<u64>,
+    /// No request arrives then.
+    pub(crate) blackout: Range<u64>,
+    /// It fails one request in so many, like a balancer with a dead replica.
+    pub(crate) fails_one_in: Option<usize>,
     /// The messages whose first request never arrives.
     pub(crate) lost: BTreeSet<usize>,
     /// The messages for which it always fails.
@@ -45,11 +49,12 @@ impl Server {
 
     pub(crate) fn take(&mut self, message: usize, copy: Try, now: u64) {
         self.requests += 1;
-        if self.habits.lost.remove(&message) {
+        if self.habits.lost.remove(&message) || self.habits.blackout.contains(&now) {
             return;
         }
 
-        if self.habits.outage.contains(&now) || self.habits.unknown.contains(&message) {
+        let is_unlucky = self.habits.fails_one_in.is_some_and(|count| self.requests.is_multiple_of(count));
+        if is_unlucky || self.habits.outage.contains(&now) || self.habits.unknown.contains(&message) {
             self.replies.push((message, copy, Reply::Failure));
         } else if !self.seen.insert(message) && self.habits.refuses_duplicates {
             self.replies.push((message, copy, Reply::Refusal));

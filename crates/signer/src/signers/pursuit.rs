@@ -85,7 +85,7 @@ impl WatchedSigner {
             };
 
             self.note_failure(began, why.code());
-            if is_final(&why) {
+            if is_final(&why) || is_for_the_operator(&why, order.messages()[0].message()) {
                 return Err(why);
             }
 
@@ -153,6 +153,15 @@ pub(super) fn is_final(error: &SignerError) -> bool {
                 | SignerError::NoRequest { .. }
                 | SignerError::LacksGloas { .. }
                 | SignerError::Failed { status: 400 | 413 | 422, .. }
+        )
+}
+
+/// Whether the failure points to the signer's setup, and no duty is at stake. A command then says so at once.
+fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
+    matches!(error, SignerError::UnknownKey { .. } | SignerError::Failed { status: 401 | 403, .. })
+        && matches!(
+            message,
+            Message::Deposit(..) | Message::Registration(_) | Message::Duty(Signed::Exit { .. })
         )
 }
 
