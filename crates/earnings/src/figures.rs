@@ -82,9 +82,9 @@ pub struct Totals {
     pub sync_gwei: i64,
     /// The part of `earned_gwei` for blocks.
     pub block_gwei: i64,
-    /// What payloads pay the fee recipient, as far as this node's beacon node has reported it. It is no part of `earned_gwei`.
+    /// What payloads pay the fee recipient, as the chain or else this node's beacon node has reported it. It is no part of `earned_gwei`.
     pub execution_reported_gwei: i64,
-    /// The same for blocks that other operators built, estimated by this node's own block for the slot.
+    /// The same for blocks of which this node has only an estimate.
     pub execution_estimated_gwei: i64,
     /// The attestations that were due.
     pub attestations: i64,
@@ -98,10 +98,14 @@ pub struct Totals {
     pub blocks: i64,
     /// The blocks that it lacks.
     pub missed_blocks: i64,
+    /// The part of `execution_reported_gwei` that this node has verified on the chain.
+    pub verified_fees_gwei: i64,
+    /// What blocks have paid the fee recipient too little. It is no part of `possible_gwei`.
+    pub lost_fees_gwei: i64,
 }
 
 impl Totals {
-    /// The names of the fields, which are also those of their columns in the file and in CSV.
+    /// The names of the stored fields, which are also those of their columns in the file and in CSV.
     pub(super) const NAMES: [&str; 12] = [
         "earned_gwei",
         "possible_gwei",
@@ -141,6 +145,8 @@ impl Totals {
 
     pub(super) fn add(&mut self, other: Totals) {
         self.fields().into_iter().zip(other.values()).for_each(|(sum, more)| *sum = sum.saturating_add(more));
+        self.verified_fees_gwei = self.verified_fees_gwei.saturating_add(other.verified_fees_gwei);
+        self.lost_fees_gwei = self.lost_fees_gwei.saturating_add(other.lost_fees_gwei);
     }
 
     /// Earned against possible, in percent. It is negative if penalties outweigh rewards, and `None` if nothing was possible.
@@ -238,8 +244,10 @@ pub struct Proposal {
     pub consensus_gwei: Option<i64>,
     /// What its payload pays the fee recipient, if this node knows anything of that.
     pub execution_gwei: Option<i64>,
-    /// Whether `execution_gwei` is the value of this node's own block for the slot, although the cluster took another one.
+    /// Whether `execution_gwei` is only the value of this node's own block for the slot, or the most that can have arrived.
     pub is_execution_estimated: bool,
+    /// Whether this node has verified `execution_gwei` on the chain.
+    pub is_execution_verified: bool,
 }
 
 /// The kinds of duties that the chain pays for.

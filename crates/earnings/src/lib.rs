@@ -24,6 +24,7 @@ mod fee_text;
 mod fees;
 mod figures;
 mod file;
+mod income;
 mod journal;
 mod latest;
 mod losses;

@@ -15,6 +15,7 @@ use super::figures::{
     ValidatorEarnings,
 };
 use super::file::{CLUSTER, FileError, KEPT_DAYS, connect, signed};
+use super::income::Block;
 
 /// The epochs, and the proposals and losses, of a [`Summary`].
 const SHOWN_EPOCHS: u64 = 64;
@@ -114,13 +115,20 @@ impl Reader {
             "SELECT chain_index, public_key, {sums} FROM days CROSS JOIN validators ON validator = id
              WHERE day BETWEEN ? AND ? GROUP BY id ORDER BY chain_index"
         );
-        self.rows(&query, [first.0, last.0], |row| {
+        let mut validators = self.rows(&query, [first.0, last.0], |row| {
             Ok(ValidatorEarnings {
                 index: number(row, 0)?,
                 public_key: GroupKey(PublicKeyBytes(row.get(1)?)),
                 totals: totals(row)?,
             })
-        })
+        })?;
+
+        for block in self.blocks(&self.calendar.epochs_of(first, last), i64::MAX)? {
+            if let Ok(position) = validators.binary_search_by_key(&block.forecast.validator, |it| it.index) {
+                block.correct(&mut validators[position].totals);
+            }
+        }
+        Ok(validators)
     }
 
     fn days(&self, first: Date, last: Date) -> Rows<Day> {
@@ -136,12 +144,19 @@ impl Reader {
                 [date.0.into(), CLUSTER],
                 totals,
             )?;
-            let due = self.due_of(&self.calendar.epochs_of(date, date));
+            let mut totals = totals.first().copied().unwrap_or_default();
+            let epochs = self.calendar.epochs_of(date, date);
+            if totals.blocks > 0 {
+                for block in self.blocks(&epochs, i64::MAX)? {
+                    block.correct(&mut totals);
+                }
+            }
+
+            let due = self.due_of(&epochs);
             let known = "SELECT count(*) FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ?";
             let known_epochs = self.rows(known, bounds(&due), |row| number(row, 0))?.into_iter().sum();
             let gap_epochs = (due.end - due.start).saturating_sub(known_epochs);
-            let period =
-                Period { totals: totals.first().copied().unwrap_or_default(), known_epochs, gap_epochs };
+            let period = Period { totals, known_epochs, gap_epochs };
             days.push(Day { date: date.to_string(), time: date.time(), period });
         }
         Ok(days)
@@ -179,13 +194,25 @@ impl Reader {
     }
 
     fn proposals(&self, epochs: &Range<u64>, most: i64) -> Rows<Proposal> {
+        Ok(self.blocks(epochs, most)?.iter().map(Block::proposal).collect())
+    }
+
+    fn blocks(&self, epochs: &Range<u64>, most: i64) -> Rows<Block> {
+        let slots_per_epoch = self.calendar.slots_per_epoch;
+        let fee = if self.file.table_exists(None, "fees")? {
+            format!(
+                "SELECT fee FROM fees WHERE fees.slot = it.epoch * {slots_per_epoch} + it.slot AND NOT it.is_missed"
+            )
+        } else {
+            "NULL".to_owned()
+        };
         let query = format!(
-            "SELECT epoch, slot, validator, is_missed, consensus_gwei, execution_gwei, is_estimated FROM proposals
+            "SELECT epoch, slot, validator, is_missed, consensus_gwei, execution_gwei, is_estimated, ({fee}) FROM proposals AS it
              WHERE epoch >= ? AND epoch < ? ORDER BY epoch DESC, slot DESC LIMIT {most}"
         );
         self.rows(&query, bounds(epochs), |row| {
             let (slot, time) = self.slot(row)?;
-            Ok(Proposal {
+            let forecast = Proposal {
                 slot,
                 time,
                 validator: number(row, 2)?,
@@ -193,7 +220,12 @@ impl Reader {
                 consensus_gwei: row.get(4)?,
                 execution_gwei: row.get(5)?,
                 is_execution_estimated: row.get(6)?,
-            })
+                is_execution_verified: false,
+            };
+
+            // One unreadable check must not make the node set its whole history aside.
+            let fee = row.get::<_, String>(7).ok().and_then(|json| serde_json::from_str(&json).ok());
+            Ok(Block { forecast, fee: fee.map(Fee::without_guesses) })
         })
     }
 
@@ -258,7 +290,10 @@ impl Reader {
                 missing,
             })
         })?;
+
+        losses.extend(self.blocks(epochs, i64::MAX)?.iter().filter_map(Block::loss));
         losses.sort_by_key(|loss| std::cmp::Reverse(loss.slot));
+        losses.truncate(usize::try_from(most).unwrap_or(usize::MAX));
         Ok(losses)
     }
 

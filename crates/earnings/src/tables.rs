@@ -25,6 +25,14 @@ fn text(value: impl ToString) -> Cell {
     Cell::Text(value.to_string())
 }
 
+fn names_of_sums() -> Vec<&'static str> {
+    [&Totals::NAMES[..], &["verified_fees_gwei", "lost_fees_gwei"]].concat()
+}
+
+fn sums(totals: Totals) -> impl Iterator<Item = Cell> {
+    totals.values().into_iter().chain([totals.verified_fees_gwei, totals.lost_fees_gwei]).map(number)
+}
+
 impl Cell {
     /// Text that a spreadsheet would take for a formula gets an apostrophe. It may also split cells at a semicolon.
     fn written(self) -> String {
@@ -48,17 +56,17 @@ impl<W: Write> Csv<W> {
 
     /// A row for each day.
     pub fn days(&mut self, report: &Report) -> std::io::Result<()> {
-        self.head(&["date", "known_epochs", "gap_epochs"], &Totals::NAMES)?;
+        self.head(&["date", "known_epochs", "gap_epochs"], &names_of_sums())?;
         for day in &report.days {
             let cells = [text(&day.date), number(day.period.known_epochs), number(day.period.gap_epochs)];
-            self.row(cells.into_iter().chain(day.period.totals.values().map(number)))?;
+            self.row(cells.into_iter().chain(sums(day.period.totals)))?;
         }
         self.0.flush()
     }
 
     /// The head of a table of validators.
     pub fn validator_head(&mut self) -> std::io::Result<()> {
-        self.head(&["from", "to", "index", "public_key"], &Totals::NAMES)?;
+        self.head(&["from", "to", "index", "public_key"], &names_of_sums())?;
         self.0.flush()
     }
 
@@ -71,7 +79,7 @@ impl<W: Write> Csv<W> {
     ) -> std::io::Result<()> {
         for it in validators {
             let cells = [text(first), text(last), number(it.index), text(it.public_key)];
-            self.row(cells.into_iter().chain(it.totals.values().map(number)))?;
+            self.row(cells.into_iter().chain(sums(it.totals)))?;
         }
         self.0.flush()
     }
@@ -80,7 +88,7 @@ impl<W: Write> Csv<W> {
     pub fn proposals(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(
             &["time", "slot", "validator", "is_missed"],
-            &["consensus_gwei", "execution_gwei", "is_execution_estimated"],
+            &["consensus_gwei", "execution_gwei", "is_execution_estimated", "is_execution_verified"],
         )?;
         for it in &report.proposals {
             self.row([
@@ -91,6 +99,7 @@ impl<W: Write> Csv<W> {
                 optional(it.consensus_gwei),
                 optional(it.execution_gwei),
                 text(it.is_execution_estimated),
+                text(it.is_execution_verified),
             ])?;
         }
         self.0.flush()

@@ -233,6 +233,70 @@ fn only_the_value_of_a_block_that_this_node_built_counts_as_reported() {
 }
 
 #[test]
+fn a_verified_payment_is_the_income_and_a_shortfall_is_a_loss() {
+    use FeeEvidence::{Balance, Bid, Receipt, Transfer};
+    use FeeOutcome::{Diverted, Missing, Paid, Underpaid, Unknown};
+
+    let mut payments = payments(2, &[PERFECT]);
+    payments.blocks.insert(Slot(65), PaidBlock { reward: Some(9), ..PaidBlock::default() });
+    let duty = SeenDuty {
+        offers: [(Hash([1; 32]), 70)].into(),
+        decided: Some(Hash([2; 32])),
+        ..SeenDuty::default()
+    };
+    let mut seen = Seen::default();
+    seen.duties.insert(Duty::new(Slot(65), DutyKind::Proposer), duty.into());
+    let place = tempfile::tempdir().expect("a directory");
+    let file = history(&place, "abcd", &Signatures::default());
+    file.store(&Accounts::of(&payments, &seen, &validators(1, 32), 4, 3, &spec())).expect("stored");
+
+    let fee = |outcome, paid_gwei, evidence| Fee {
+        slot: 65,
+        outcome,
+        paid_gwei,
+        evidence,
+        own_block_gwei: Some(70),
+        ..Fee::default()
+    };
+    let broken_promise = |trusted| Fee {
+        promised_gwei: Some(900),
+        trusted_gwei: Some(trusted),
+        promise_paid_gwei: Some(8),
+        ..fee(Underpaid, Some(8), Balance)
+    };
+    for (fee, verified, estimated, lost) in [
+        (fee(Paid, Some(90), Receipt), 90, 0, None),
+        (fee(Paid, Some(90), Transfer), 0, 90, None),
+        (fee(Paid, None, FeeEvidence::None), 0, 70, None),
+        (fee(Unknown, Some(3), Bid), 0, 70, None),
+        (fee(Diverted, Some(0), Balance), 0, 0, Some(70)),
+        (fee(Missing, None, FeeEvidence::None), 0, 0, Some(70)),
+        (broken_promise(0), 8, 0, Some(0)),
+        (broken_promise(100), 8, 0, Some(92)),
+    ] {
+        file.store_fee(Root([1; 32]), &fee).expect("stored");
+        let report = report(&file, 4);
+        let totals = report.total.totals;
+        assert_eq!(
+            (totals.verified_fees_gwei, totals.execution_reported_gwei, totals.execution_estimated_gwei),
+            (verified, verified, estimated),
+            "{fee:?}"
+        );
+        assert_eq!(
+            (report.losses.first().map(|loss| loss.lost_gwei), totals.lost_fees_gwei),
+            (lost, lost.unwrap_or(0)),
+            "{fee:?}"
+        );
+        assert_eq!(report.validators[0].totals, totals);
+        assert_eq!(report.proposals[0].execution_gwei, Some(verified + estimated));
+    }
+
+    file.take_back(Epoch(2)).expect("taken back");
+    let report = report(&file, 4);
+    assert_eq!((report.total.totals, report.losses.len()), (Totals::default(), 0));
+}
+
+#[test]
 fn participation_counts_only_what_a_quorum_has_signed() {
     // The last operator is dead, then lacks two keys. Then two are dead, and then the duty began before this node.
     let signatures = signatures(&[&[10, 10, 10, 0], &[10, 10, 10, 8], &[10, 10, 0, 0], &[]]);

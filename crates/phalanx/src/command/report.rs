@@ -133,10 +133,16 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     if total.blocks > 0 {
         let unknown =
             report.proposals.iter().filter(|it| !it.is_missed && it.execution_gwei.is_none()).count();
+        let all = total.execution_reported_gwei.saturating_add(total.execution_estimated_gwei);
         lines.push(format!(
-            "Execution rewards come on top, as beacon nodes have told them: {} reported, ~{} estimated, {} unknown.",
-            eth(total.execution_reported_gwei), eth(total.execution_estimated_gwei), count(unknown, "block"),
+            "Execution rewards come on top: {} verified, ~{} unverified, {} unknown.",
+            eth(total.verified_fees_gwei),
+            eth(all.saturating_sub(total.verified_fees_gwei)),
+            count(unknown, "block"),
         ));
+    }
+    if total.lost_fees_gwei > 0 {
+        lines.push(format!("Blocks have paid the fee recipient {} too little.", eth(total.lost_fees_gwei)));
     }
     lines.extend(fees(report));
     lines.extend(missing_parts(report));
@@ -174,7 +180,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         } else {
             (
                 known(it.consensus_gwei, ""),
-                known(it.execution_gwei, if it.is_execution_estimated { "~" } else { "" }),
+                known(it.execution_gwei, if it.is_execution_verified { "" } else { "~" }),
             )
         };
         vec![utc_time(it.time), it.slot.to_string(), it.validator.to_string(), consensus, execution]

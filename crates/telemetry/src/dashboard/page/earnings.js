@@ -58,7 +58,8 @@ function yearlyRate(period) {
 
 function sums(earnings) {
   const period = earnings[chosen];
-  const { execution_reported_gwei: reported, execution_estimated_gwei: estimated } = period;
+  const fees = period.execution_reported_gwei + period.execution_estimated_gwei;
+  const areFeesUnknown = period.blocks > 0 && fees === 0 && period.lost_fees_gwei === 0;
   const span = chosen === "today" ? " Days are those of UTC." : "";
   // The chain tells of a duty two epochs later, so the figures of a cluster that has stopped still look healthy.
   const isOutdated = status.verdict.state === "stopped";
@@ -71,7 +72,8 @@ function sums(earnings) {
       fact("Attestations included", percent(period.included, period.attestations)),
       fact("Correct heads", percent(period.correct_heads, period.heads_due)),
       fact("Blocks", period.missed_blocks > 0 ? `${number(period.blocks)} of ${number(period.blocks + period.missed_blocks)}` : number(period.blocks)),
-      fact(estimated > 0 ? "Fees on top, estimated" : "Fees on top", period.blocks > 0 && reported + estimated === 0 ? "unknown" : amount(reported + estimated, 1))),
+      fact(fees > period.verified_fees_gwei ? "Fees on top, not all verified" : "Fees on top", areFeesUnknown ? "unknown" : amount(fees, 1))),
+    period.lost_fees_gwei > 0 && state("poor", `Blocks have paid the fee recipient ${amount(period.lost_fees_gwei, 1)} too little.`),
     faint(`The history runs from ${moment(earnings.since)} to ${moment(earnings.until)}.${span}`,
       period.gap_epochs > 0 && ` The sums lack ${count(period.gap_epochs, "epoch")}.`, earnings.note && [" ", sentence(earnings.note)]),
   ];
@@ -83,7 +85,7 @@ function proposalRow(it) {
     [make("p", moment(it.time)), faint("slot ", explored("slot", it.slot))],
     [state(it.is_missed ? "wrong" : "good", it.is_missed ? "missed" : "proposed"), faint("validator ", explored("validator", it.validator))],
     it.is_missed ? make("td.figure", "–") : make("td.figure", value(it.consensus_gwei),
-      faint(`fees ${it.is_execution_estimated && it.execution_gwei !== null ? "about " : ""}${value(it.execution_gwei, 1)}`)),
+      faint(`fees ${!it.is_execution_verified && it.execution_gwei !== null ? "about " : ""}${value(it.execution_gwei, 1)}`)),
   ];
 }
 
@@ -92,7 +94,7 @@ const lossRow = (it) => [
     make("p", `${it.since < it.time ? `${moment(it.since)} to ` : ""}${moment(it.time)}: ${it.what}`, it.validator !== null && [" of validator ", explored("validator", it.validator)]),
     faint(capital(it.why).replace(/\.?$/, "."), it.missing.length > 0 && ` Missing: ${it.missing.join(", ")}.`),
   ],
-  make("td.figure", it.lost_gwei === 0 ? "–" : amount(it.lost_gwei)),
+  make("td.figure", it.lost_gwei === 0 ? "–" : amount(it.lost_gwei, it.reason.startsWith("fees_") ? 1 : 0)),
 ];
 
 export function showEarnings() {

@@ -1,0 +1,93 @@
+//! Enters the checks of fees into the accounts: a verified payment is the income, and a shortfall is a loss.
+//!
+//! The file keeps a beacon node's forecast and the later check apart, and its reader joins them. So it does not matter which comes first,
+//! or which a reorganisation replaces.
+
+use crate::causes::{FEES_DIVERTED, FEES_MISSING, FEES_UNDERPAID};
+use crate::fees::{Fee, FeeOutcome};
+use crate::figures::{Loss, PaidDuty, Proposal, Totals};
+use crate::received::FeeEvidence;
+
+/// A proposal as it is stored, with the check of its fees if there is one.
+pub(crate) struct Block {
+    pub(crate) forecast: Proposal,
+    pub(crate) fee: Option<Fee>,
+}
+
+impl Block {
+    /// The proposal with what the chain shows of its fees.
+    pub(crate) fn proposal(&self) -> Proposal {
+        let forecast = self.forecast.clone();
+        let Some(fee) = &self.fee else { return forecast };
+
+        let (gwei, is_verified) = match (fee.outcome, fee.paid_gwei) {
+            (FeeOutcome::Unknown, _) | (FeeOutcome::Paid, None) => return forecast,
+            // A transaction that offers a payment may have failed.
+            (_, Some(gwei)) => (gwei, gwei == 0 || fee.evidence != FeeEvidence::Transfer),
+            // Without the payload, the chain may or may not take the bid from the builder's stake.
+            (_, None) => {
+                let gwei = fee.bid_gwei.unwrap_or(0);
+                (gwei, gwei == 0)
+            }
+        };
+        Proposal {
+            execution_gwei: Some(amount(gwei)),
+            is_execution_estimated: !is_verified,
+            is_execution_verified: is_verified,
+            ..forecast
+        }
+    }
+
+    /// What the block has paid too little.
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        let fee = self.fee.as_ref()?;
+        let reason = match fee.outcome {
+            FeeOutcome::Paid | FeeOutcome::Unknown => return None,
+            FeeOutcome::Underpaid => FEES_UNDERPAID,
+            FeeOutcome::Diverted => FEES_DIVERTED,
+            FeeOutcome::Missing => FEES_MISSING,
+        };
+
+        // Anybody can promise any sum, so only the part that the cluster has relied on is lost.
+        let (due, paid) = if fee.is_promise_broken() {
+            (fee.trusted_gwei, fee.promise_paid_gwei)
+        } else {
+            (fee.own_block_gwei.or(fee.bid_gwei), fee.paid_gwei)
+        };
+        Some(Loss {
+            slot: self.forecast.slot,
+            time: self.forecast.time,
+            duty: PaidDuty::Block,
+            count: 1,
+            validator: Some(self.forecast.validator),
+            lost_gwei: amount(due.unwrap_or(0).saturating_sub(paid.unwrap_or(0))),
+            reason: reason.to_owned(),
+            missing: Vec::new(),
+        })
+    }
+
+    /// Replaces the forecast in sums that contain it.
+    pub(crate) fn correct(&self, totals: &mut Totals) {
+        let forecast = self.forecast.execution_gwei.unwrap_or(0);
+        totals.add(fees_of(&self.forecast, forecast.saturating_neg()));
+
+        let checked = self.proposal();
+        totals.add(Totals {
+            lost_fees_gwei: self.loss().map_or(0, |loss| loss.lost_gwei),
+            ..fees_of(&checked, checked.execution_gwei.unwrap_or(0))
+        });
+    }
+}
+
+/// Sums that have this amount wherever the proposal's fees count.
+fn fees_of(proposal: &Proposal, gwei: i64) -> Totals {
+    if proposal.is_execution_estimated {
+        return Totals { execution_estimated_gwei: gwei, ..Totals::default() };
+    }
+    let verified_fees_gwei = if proposal.is_execution_verified { gwei } else { 0 };
+    Totals { execution_reported_gwei: gwei, verified_fees_gwei, ..Totals::default() }
+}
+
+fn amount(gwei: u64) -> i64 {
+    i64::try_from(gwei).unwrap_or(i64::MAX)
+}
