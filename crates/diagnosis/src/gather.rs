@@ -66,6 +66,7 @@ impl Facts {
         let mut by_kind =
             BTreeMap::from(KINDS.map(|kind| (kind, tallies(history, kind, slot, is_in_outage))));
         let first_recent_slot = Slot(slot.0.saturating_sub(FEE_EPOCHS * spec.slots_per_epoch));
+        let recent_lost_fee = observed.lost_fee.iter().filter(|fee| fee.slot > first_recent_slot);
         let latest_head = overview.reports.iter().flatten().filter_map(|report| report.head_slot).max();
         let conditions = overview.local.iter().map(|own| own.report.condition);
         Facts {
@@ -119,7 +120,7 @@ impl Facts {
             blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
             other_duties: by_kind,
             rewards: moment.recent_rewards(),
-            lost_fee: observed.lost_fee.clone().filter(|fee| fee.slot > first_recent_slot),
+            lost_fee: recent_lost_fee.chain(&observed.broken_trust).max_by_key(|fee| fee.slot).cloned(),
         }
     }
 }
@@ -366,6 +367,18 @@ mod tests {
             Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee.is_some()
         };
         assert_eq!([31, 32].map(counts), [true, false]);
+    }
+
+    #[test]
+    fn broken_trust_still_counts_after_a_month() {
+        let mut observed = Observations::new(0, Time(0));
+        let loss = FeeLoss::BrokenTrust { builder: "a".to_owned(), command: String::new() };
+        observed.broken_trust = Some(LostFee { slot: Slot(8), loss, leader: None });
+        let now = Time(spec().slot_start_ns(Slot(31 * 7_200)));
+        assert_eq!(
+            Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee,
+            observed.broken_trust
+        );
     }
 
     #[test]

@@ -165,6 +165,8 @@ pub struct Observations {
     pub rewards: Vec<EpochRewards>,
     /// The latest block that has not paid its fees.
     pub lost_fee: Option<LostFee>,
+    /// The latest broken promise of a builder that the cluster still trusts, however old it is.
+    pub broken_trust: Option<LostFee>,
     /// Whether the cluster has settled which builders it asks from Gloas on.
     pub builders: BuilderStatus,
     /// What the tests of the readiness for Gloas have found.

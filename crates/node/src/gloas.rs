@@ -6,6 +6,7 @@ mod client;
 mod schedule;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,12 +46,16 @@ pub(crate) async fn watch(
     let list = || config.builders.list();
     let execution_client =
         || async { test_execution_client(execution_node.as_ref(), &list(), &config.spec).await };
+    let payments = async {
+        let stored = builders::stored_fees(history.await).await;
+        tokio::join!(builders::watch_wins(&chain, stored.clone()), trust::watch(&chain, stored));
+    };
     tokio::join!(
         join_all(beacon_nodes),
         client::watch(&chain),
         repeat(&chain, GloasTest::BuilderKeys, known_keys, || builders::test_keys(&chain)),
         repeat(&chain, GloasTest::BuilderAnswers, list, || builders::test_answers(&chain)),
-        builders::watch_wins(&chain, history),
+        payments,
         repeat(&chain, GloasTest::ExecutionClient, list, execution_client),
     );
 }

@@ -35,4 +35,11 @@ pub enum FeeLoss {
     Missing,
     /// The builder with this name has paid less than it promised.
     BrokenPromise(String),
+    /// The same, by a builder that the cluster still trusts.
+    BrokenTrust {
+        /// The builder's name.
+        builder: String,
+        /// The command that ends that trust.
+        command: String,
+    },
 }

@@ -92,7 +92,7 @@ pub(super) fn lost_fee(facts: &Facts) -> Option<Finding> {
             format!("The block of slot {slot} has paid much less than this node's own would have")
         }
         FeeLoss::Missing => format!("The block of slot {slot} has brought no transactions onto the chain"),
-        FeeLoss::BrokenPromise(builder) => {
+        FeeLoss::BrokenPromise(builder) | FeeLoss::BrokenTrust { builder, .. } => {
             format!("The builder {builder} has not paid what it promised for slot {slot}")
         }
     };
@@ -102,11 +102,17 @@ pub(super) fn lost_fee(facts: &Facts) -> Option<Finding> {
                                            with less trust in this builder, or without it."
                 .to_owned()
         }
+        (FeeLoss::BrokenTrust { command, .. }, _) => {
+            format!("Compare with the other operators' `phalanx report`. To end the trust, run `{command}`.")
+        }
         (_, Some(leader)) => format!("Read `phalanx report`, and ask {leader} where the block came from."),
         (_, None) => "Compare with the other operators' `phalanx report`, and ask where the block came from."
             .to_owned(),
     };
-    let title = "A recent block has not paid its fees in full";
+    let title = match loss {
+        FeeLoss::BrokenTrust { .. } => "The cluster trusts a builder that has broken a promise",
+        _ => "A recent block has not paid its fees in full",
+    };
     Some(
         Finding::new(Subject::Fees, Level::Poor, title, "Later blocks can lose their fees likewise.", &step)
             .because(&cause),

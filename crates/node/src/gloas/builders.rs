@@ -76,12 +76,11 @@ fn is_loopback(address: &Url) -> bool {
 }
 
 /// Follows who has won the cluster's blocks under the present list, also before this start. Never returns.
-pub(super) async fn watch_wins(chain: &ChainClient, history: impl Future<Output = PathBuf>) {
+pub(super) async fn watch_wins(chain: &ChainClient, stored: Vec<Fee>) {
     let config = &chain.config;
     let started = unix_now();
     let mut list = config.builders.list();
     let mut since = list.timestamp.max(gloas::begins(&config.spec).unwrap_or(0));
-    let stored = stored_fees(history.await).await;
     let mut blocks: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
     loop {
         chain.quiet_moment().await;
@@ -107,11 +106,11 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: impl Future<Output 
 }
 
 /// The collector of earnings tells the operator if the file fails.
-async fn stored_fees(path: PathBuf) -> Vec<Fee> {
+pub(super) async fn stored_fees(path: PathBuf) -> Vec<Fee> {
     if !path.exists() {
         return Vec::new();
     }
-    let read = move || Reader::open(&path, unix_now())?.latest_fees(KEPT_BLOCKS as u32);
+    let read = move || Reader::open(&path, unix_now())?.latest_fees(u32::MAX);
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 

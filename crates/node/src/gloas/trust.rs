@@ -1,0 +1,119 @@
+//! Remembers a broken promise for as long as the cluster trusts its builder. The next block may be months away.
+
+use std::collections::BTreeMap;
+
+use cluster::builders::Builder;
+use cluster::words::eth;
+use diagnosis::facts::{FeeLoss, LostFee};
+use earnings::{Fee, FeeOutcome};
+
+use crate::chain::ChainClient;
+
+/// Compares the stored and the new checks of fees with the present list of builders. Never returns.
+pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
+    let config = &chain.config;
+    let mut broken: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
+    loop {
+        broken.extend(config.status.earnings.fees().into_iter().map(|fee| (fee.slot, fee)));
+        broken.retain(|_, fee| fee.is_promise_broken());
+
+        let breach = latest_breach(&broken, &config.builders.list().builders);
+        config.status.update(|state| state.broken_trust = breach);
+        chain.quiet_moment().await;
+    }
+}
+
+/// The latest block that has paid less than the cluster would still rely on.
+fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<LostFee> {
+    let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
+
+    // Builders that share a key need the same trust.
+    let offenders = listed.iter().filter(|builder| fees.values().any(|fee| is_breach_by(builder, fee)));
+    let distrusted: Vec<_> = offenders.flat_map(|builder| &builder.keys).collect();
+    let mut command = "phalanx suggest builders".to_owned();
+    for builder in listed {
+        let is_distrusted = builder.keys.iter().any(|key| distrusted.contains(&key));
+        let trusted_gwei = if is_distrusted { 0 } else { builder.trusted_gwei };
+        command.push_str(&format!(" '{}'", argument(builder, trusted_gwei)));
+    }
+
+    let loss = FeeLoss::BrokenTrust { builder: latest.builder.clone()?, command };
+    Some(LostFee { slot: eth::Slot(latest.slot), loss, leader: None })
+}
+
+/// A missing payload does not count, because the cluster's own block may have come too late.
+fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
+    fee.outcome == FeeOutcome::Underpaid
+        && fee.promise_paid_gwei.is_some_and(|paid| paid < builder.trusted_gwei)
+        && fee.builder == Some(builder.name())
+}
+
+/// The builder as `phalanx suggest builders` takes it. Neither a listed address nor a name can contain a quote.
+fn argument(builder: &Builder, trusted_gwei: u64) -> String {
+    let mut argument = builder.url.clone();
+    let address = builder.url.parse::<url::Url>().ok();
+    let host = address.as_ref().and_then(url::Url::host_str);
+    if builder.data.starts_with(b"0x") {
+        argument.push_str("#0x");
+        argument.extend(builder.data.iter().map(|byte| format!("{byte:02x}")));
+    } else if host.map(str::as_bytes) != Some(&builder.data[..]) {
+        argument.push_str(&format!("#{}", builder.name()));
+    }
+
+    for key in &builder.keys {
+        argument.push_str(&format!(",key={key}"));
+    }
+    if trusted_gwei > 0 {
+        argument.push_str(&format!(",trust={}", eth(trusted_gwei)));
+    }
+    argument
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::PublicKeyBytes;
+
+    use super::*;
+
+    fn builder(url: &str, name: &str, key: u8, trusted_gwei: u64) -> Builder {
+        Builder {
+            url: url.to_owned(),
+            data: name.into(),
+            keys: vec![PublicKeyBytes([key; 48])],
+            trusted_gwei,
+        }
+    }
+
+    fn breach(outcome: FeeOutcome, listed: &[Builder]) -> Option<FeeLoss> {
+        let fee =
+            Fee { outcome, builder: Some("a".to_owned()), promise_paid_gwei: Some(5), ..Fee::default() };
+        latest_breach(&[(9, fee)].into(), listed).map(|lost| lost.loss)
+    }
+
+    #[test]
+    fn a_broken_promise_counts_while_the_trust_exceeds_what_was_paid() {
+        let counts =
+            |outcome, name, trust| breach(outcome, &[builder("https://a", name, 1, trust)]).is_some();
+        assert!(counts(FeeOutcome::Underpaid, "a", 6));
+        assert!(!counts(FeeOutcome::Underpaid, "a", 5));
+        assert!(!counts(FeeOutcome::Underpaid, "b", 6));
+        assert!(!counts(FeeOutcome::Missing, "a", 6));
+    }
+
+    #[test]
+    fn the_command_ends_the_trust_in_that_key_and_keeps_all_else() {
+        let listed = [
+            builder("https://a", "a", 1, 6),
+            builder("http://127.0.0.1:18550", "twin", 1, 6),
+            builder("https://b", "b", 2, 1_000_500_000_000),
+        ];
+        let [one, two] = [1, 2].map(|key| PublicKeyBytes([key; 48]));
+        let command = format!(
+            "phalanx suggest builders 'https://a,key={one}' 'http://127.0.0.1:18550#twin,key={one}' 'https://b,key={two},trust=1000.5'"
+        );
+        assert_eq!(
+            breach(FeeOutcome::Underpaid, &listed),
+            Some(FeeLoss::BrokenTrust { builder: "a".to_owned(), command })
+        );
+    }
+}
