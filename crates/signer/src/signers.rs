@@ -222,6 +222,10 @@ mod tests {
         struct FailsOnce(Mutex<Option<u16>>);
         const KEY: GroupKey = GroupKey(eth::PublicKeyBytes([1; 48]));
         impl Signer for FailsOnce {
+            fn is_remote(&self) -> bool {
+                true
+            }
+
             fn name(&self) -> String {
                 String::new()
             }

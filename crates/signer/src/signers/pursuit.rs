@@ -158,7 +158,7 @@ pub(super) fn is_final(error: &SignerError) -> bool {
 
 /// Whether the failure points to the signer's setup, and no duty is at stake. A command then says so at once.
 fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
-    matches!(error, SignerError::UnknownKey { .. } | SignerError::Failed { status: 401 | 403, .. })
+    matches!(error, SignerError::Failed { status: 401 | 403, .. })
         && matches!(
             message,
             Message::Deposit(..) | Message::Registration(_) | Message::Duty(Signed::Exit { .. })
