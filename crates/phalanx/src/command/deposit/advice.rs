@@ -62,7 +62,11 @@ pub(in crate::command) fn advice_text(
     }));
     lines.extend(other_credentials(advice));
     if !advice.asks_for_payment() {
-        lines.push("All deposits are made: nobody has anything to do.".to_owned());
+        if nodes.iter().all(|node| matches!(node, NodeState::Able | NodeState::Untold)) {
+            lines.push("All deposits are made: nobody has anything to do.".to_owned());
+        } else {
+            lines.push("All deposits are made. Have the nodes that cannot sign repaired now.".to_owned());
+        }
         return Ok(lines.join("\n"));
     }
     lines.extend(burned_stakes(advice, lock)?.iter().map(|warning| format!("WARNING: {warning}.")));
@@ -414,6 +418,23 @@ mod tests {
              Pay no other deposit file.\nThe other operators have nothing to do."
         );
         assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
+    }
+
+    #[test]
+    fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
+        let (lock, data) = cluster(&[]);
+        let last_line = |nodes: &[NodeState]| {
+            let text = advice_text(&Advice::default(), &lock, nodes, &[], Reader::Asker, data.path());
+            text.expect("no file is needed").lines().last().expect("a line").to_owned()
+        };
+
+        assert_eq!(last_line(&READY), "All deposits are made: nobody has anything to do.");
+        for failed in [NodeState::Absent, NodeState::OtherLock, NodeState::Unable] {
+            assert_eq!(
+                last_line(&[NodeState::Able, NodeState::Able, NodeState::Able, failed]),
+                "All deposits are made. Have the nodes that cannot sign repaired now."
+            );
+        }
     }
 
     #[test]
