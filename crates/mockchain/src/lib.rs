@@ -216,6 +216,11 @@ impl Chain {
         self.shared.state().hasten_gloas(self.now_ns())
     }
 
+    /// Makes this validator the proposer of a slot. No client may have asked for the proposers of that epoch yet.
+    pub fn give_block(&self, slot: Slot, validator: eth::ValidatorIndex) {
+        self.shared.state().give_block(slot, validator);
+    }
+
     /// The state of a slot's duties so far.
     pub fn slot(&self, slot: Slot) -> SlotOutcome {
         self.shared.state().slot_outcome(slot)

@@ -37,6 +37,9 @@ pub struct Scenario {
     pub fork: Option<LaterFork>,
     /// The chain is that of [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,
+    /// Validators that come by a deposit are a tiny part of the network. They attest once in an epoch, sit in no sync committee, and
+    /// propose only where [`Chain::give_block`](crate::Chain::give_block) says.
+    pub is_cluster_tiny: bool,
 }
 
 /// A fork that begins in a later epoch. The chain begins at Fulu.
@@ -73,6 +76,7 @@ impl Default for Scenario {
             slots_per_epoch: None,
             fork: None,
             is_rehearsal: false,
+            is_cluster_tiny: false,
         }
     }
 }

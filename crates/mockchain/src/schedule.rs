@@ -32,6 +32,10 @@ pub(crate) struct Schedule {
     reshuffles: Vec<Epoch>,
     /// From this epoch on, every second block goes to a validator that came after genesis.
     deposited_favoured_from: Option<Epoch>,
+    /// If set, only so many of the first validators are drawn for blocks and sync committees.
+    drawn: Option<u64>,
+    /// The proposers that are not drawn.
+    given_blocks: BTreeMap<Slot, ValidatorIndex>,
     cache: Mutex<Cache>,
 }
 
@@ -57,6 +61,8 @@ impl Schedule {
             exits: BTreeMap::new(),
             reshuffles: Vec::new(),
             deposited_favoured_from: None,
+            drawn: None,
+            given_blocks: BTreeMap::new(),
             cache: Mutex::default(),
         }
     }
@@ -76,6 +82,13 @@ impl Schedule {
     pub(crate) fn proposer(&self, slot: Slot) -> ValidatorIndex {
         let epoch = self.spec.epoch_of(slot);
         let word = self.words(b"proposer", slot.0, self.reshuffles_until(epoch)).next().unwrap_or(0);
+        if let Some(given) = self.given_blocks.get(&slot) {
+            return *given;
+        }
+        if let Some(count) = self.drawn {
+            return Active::All(count).at(word);
+        }
+
         if slot.0 % 2 == 1 && self.deposited_favoured_from.is_some_and(|first| first <= epoch) {
             let deposited = self.activations.keys().copied();
             let active: Vec<_> = deposited.filter(|validator| self.is_active(*validator, epoch)).collect();
@@ -84,6 +97,15 @@ impl Schedule {
             }
         }
         self.active(epoch).at(word)
+    }
+
+    /// Draws no validator that comes later for a block or a sync committee.
+    pub(crate) fn draw_only_present_validators(&mut self) {
+        self.drawn = Some(self.validators);
+    }
+
+    pub(crate) fn give_block(&mut self, slot: Slot, validator: ValidatorIndex) {
+        self.given_blocks.insert(slot, validator);
     }
 
     /// Gives every second block from an epoch on to the validators that came after genesis. The duties of that epoch must not be known yet.
@@ -221,6 +243,10 @@ impl Schedule {
 
     /// Who may sit in a subcommittee. If too few validators are active to keep them apart, all may.
     fn candidates(&self, epoch: Epoch, subcommittee: SubcommitteeIndex) -> Active {
+        if let Some(count) = self.drawn {
+            return Active::All(count);
+        }
+
         let Some(first) = self.one_subcommittee_from else { return self.active(epoch) };
         let mut candidates = self.active(epoch).into_list();
         candidates

@@ -115,8 +115,13 @@ impl ChainState {
         };
         let index = |(at, (key, _)): (usize, &(PublicKeyBytes, PublicKey))| (*key, ValidatorIndex(at as u64));
         let credentials = |at: usize| config.withdrawal_credentials.get(at).copied().unwrap_or_default();
+        let mut schedule = Schedule::new(&spec, count, seed, config.scenario.one_subcommittee_from);
+        if config.scenario.is_cluster_tiny {
+            schedule.draw_only_present_validators();
+        }
+
         Ok(ChainState {
-            schedule: Schedule::new(&spec, count, seed, config.scenario.one_subcommittee_from),
+            schedule,
             tree: Tree::new(genesis, spec.slots_per_epoch, count, config.scenario.last_justified),
             indices: validators.iter().enumerate().map(index).collect(),
             stakes: (0..validators.len()).map(credentials).map(Stake::at_genesis).collect(),
@@ -159,6 +164,10 @@ impl ChainState {
 
     pub(crate) fn schedule(&self) -> &Schedule {
         &self.schedule
+    }
+
+    pub(crate) fn give_block(&mut self, slot: Slot, validator: ValidatorIndex) {
+        self.schedule.give_block(slot, validator);
     }
 
     pub(crate) fn messages(&self) -> &MessageLog {

@@ -34,17 +34,18 @@ struct Value {
 }
 
 impl Value {
-    fn at(chain: &Served) -> Value {
+    fn of(proposal: &Proposal, chain: &Served) -> Value {
         /// The highest number that the Beacon API allows, so that the sum of both parts overflows.
         const HIGHEST: &str =
             "115792089237316195423570985008687907853269984665640564039457584007913129639935";
         let behaviour = chain.node().behaviour;
+        let bid_gwei = proposal.builder_bid().map(|bid| bid.value_gwei + bid.promised_gwei);
         let wei = |gwei: u64| match behaviour.is_overstating {
             true => HIGHEST.to_owned(),
             false => (u128::from(gwei) * 1_000_000_000).to_string(),
         };
         Value {
-            payload: wei(behaviour.value_gwei.unwrap_or(BLOCK_VALUE_GWEI)),
+            payload: wei(behaviour.value_gwei.or(bid_gwei).unwrap_or(BLOCK_VALUE_GWEI)),
             consensus: wei(BLOCK_VALUE_GWEI),
         }
     }
@@ -72,7 +73,7 @@ pub(super) async fn produce(
         winner: Builder::Public,
     };
     let proposal = validation::produce(&chain, request).await?;
-    let value = Value::at(&chain);
+    let value = Value::of(&proposal, &chain);
     let body =
         if wants_ssz(&headers) { ssz(proposal.to_ssz().to_vec()) } else { to_json(&proposal, &value)? };
     let headers = [
@@ -150,7 +151,7 @@ async fn produce_apart(
         proposal = contents::blind(&proposal).map_err(|why| Refusal::bad_request(why.to_string()))?;
     }
     let (fork, is_included) = (proposal.fork(), !proposal.blinded());
-    let value = Value::at(chain);
+    let value = Value::of(&proposal, chain);
     let body = if wants_ssz(headers) {
         ssz(proposal.to_ssz().to_vec())
     } else {

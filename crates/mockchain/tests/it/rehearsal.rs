@@ -227,3 +227,25 @@ async fn the_execution_client_and_the_relays_refuse_what_they_do_not_know() {
     assert_eq!(driver.get("relays/relay-a.example/eth/v1/builder/status").await.0, 200);
     assert_eq!(driver.get("relays/other.example/eth/v1/builder/status").await.0, 404);
 }
+
+#[tokio::test]
+#[ignore = "waits for slots"]
+async fn a_tiny_cluster_attests_once_in_an_epoch_and_proposes_only_where_a_test_says() {
+    let mut config = ChainConfig::rehearsal(([127, 0, 0, 1], 0).into(), 6000, 4, GENESIS_TIME);
+    config.scenario.is_cluster_tiny = true;
+    let mut driver = Driver::of(config).await;
+    driver.validators = OURS + 1;
+    driver.chain.give_block(Slot(41), ValidatorIndex(OURS));
+
+    play(&driver, 0..2).await;
+    assert_eq!(pay(&driver, &[deposit(&driver, OURS, FULL_DEPOSIT)]).await.0, 200);
+    play(&driver, 2..44).await;
+
+    let mut attestations = 0;
+    for slot in 40..44 {
+        attestations +=
+            driver.duties_at(slot).await.iter().filter(|duty| duty.validator_index.0 == OURS).count();
+    }
+    assert_eq!(attestations, 1);
+    assert!((1..300).filter(|slot| driver.proposer(*slot).0 == OURS).eq([41]));
+}
