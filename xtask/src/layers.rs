@@ -27,7 +27,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("net", "eth bls qbft cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
     ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
-    ("earnings", "eth qbft cluster duty beacon"),
+    ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
     ("telemetry", "eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),

@@ -37,6 +37,7 @@ mod queues;
 mod ranking;
 mod read;
 mod reporting;
+mod request_size;
 mod rewards;
 mod slots;
 mod sse;

@@ -14,8 +14,8 @@ use crate::words::listed;
 pub(crate) const NO_HARM: &str = "No bug in one client can stop this cluster or bind it to a wrong fork.";
 pub(crate) const NO_WRONG_FORK: &str = "No bug in one client can bind this cluster to a wrong fork.";
 
-/// What a split asks of an operator.
-pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before you change anything.";
+pub use crate::step::SPLIT_ADVICE;
+use crate::step::Step;
 
 const SECOND_BEACON_NODE: &str = "A further beacon node helps only if it changes its node's judgement: a fallback outvotes no main \
                                   beacon node, and of two main ones the first wins a tie.";
@@ -47,16 +47,8 @@ pub const fn condition(condition: Condition) -> &'static str {
 }
 
 /// What to do about a condition. `None` if nothing is wrong.
-pub const fn remedy(condition: Condition) -> Option<&'static str> {
-    Some(match condition {
-        Condition::Healthy | Condition::Idle => return None,
-        Condition::Syncing => "Wait until it has synced.",
-        Condition::Behind => "Check its execution client and its peers, even if it calls itself synced.",
-        Condition::Unreliable => "Check its log and its load.",
-        Condition::NoExecution => "Check that its execution client runs and is synced.",
-        Condition::OtherFork => SPLIT_ADVICE,
-        Condition::Down => "Check that it runs and can be reached.",
-    })
+pub const fn remedy(condition: Condition) -> Option<Step> {
+    Step::of_condition(condition)
 }
 
 /// A beacon node of some operator: its clients, and its role and condition unless it is a healthy main one.

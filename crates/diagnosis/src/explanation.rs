@@ -12,6 +12,7 @@ use qbft::PeerIndex;
 use crate::beacon_nodes;
 use crate::facts::{Facts, Obstacle};
 use crate::readiness::Readiness;
+use crate::step::Step;
 use crate::words::{Advice, listed};
 
 /// How many validators an explanation names.
@@ -30,7 +31,7 @@ pub fn readiness_text(facts: &Facts) -> String {
 
 /// Why the node is not ready, as exactly as it knows.
 pub fn explain(facts: &Facts) -> Advice {
-    let general = || Advice::new(facts.readiness.cause(), facts.readiness.step());
+    let general = || Advice::new(facts.readiness.cause(), Step::BecomeReady(facts.readiness));
     details(facts).or_else(|| failing_beacon_node(facts)).unwrap_or_else(general)
 }
 
@@ -86,10 +87,7 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     };
     Advice::new(
         format!("{who} slashed, so this node signs no attestation and no block for any validator"),
-        format!(
-            "find out with the other operators what else signs with the keys, and stop it. Only then does each operator run \
-             `phalanx slashing resume --slashed {argument}`"
-        ),
+        Step::ReleaseBrake(argument),
     )
 }
 
@@ -126,10 +124,7 @@ fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
         }
         parts.push(part);
     }
-    Advice::new(
-        format!("nobody signs for these validators: {}", parts.join("; ")),
-        "check that it runs and has all key shares of this node",
-    )
+    Advice::new(format!("nobody signs for these validators: {}", parts.join("; ")), Step::StartSigner)
 }
 
 /// The operator of a restored node has to find out whether the key shares were replaced since the backup.

@@ -15,13 +15,15 @@ use duty::{DutyKind, Reason, StartCheck};
 use eth::{Difference, Epoch, Slot, ValidatorIndex};
 use qbft::PeerIndex;
 
-pub use self::builders::{BuilderStatus, LostBids};
-pub use self::money::{EpochRewards, FeeLoss, LostFee};
+pub use self::builders::BuilderStatus;
+pub use self::money::{BookedBlock, BrokenTrust};
 pub use self::stages::Stages;
 pub use self::ways::{Move, Way, Ways};
+use crate::attempts::{Fault, Party, Work};
 use crate::gloas::{Gap, GapKinds};
 use crate::history::Stall;
 use crate::readiness::Readiness;
+use crate::rewards::Earning;
 use crate::risk::{Lapse, Risk};
 use crate::shares::{SharesFacts, SharesNotice};
 use crate::status::Change;
@@ -65,6 +67,8 @@ pub struct Facts {
     pub beacon_nodes: Vec<(String, Condition)>,
     /// What they fail to do, with their answers.
     pub lapses: BTreeMap<Lapse, String>,
+    /// Whether blocks keep reaching them after the attestations are due.
+    pub are_heads_late: bool,
     /// Whether the cluster's beacon nodes disagree about source and target.
     pub is_split: bool,
     /// Which of this node's beacon nodes schedule other forks than it follows.
@@ -84,8 +88,6 @@ pub struct Facts {
     pub gloas_gaps: Vec<Gap>,
     /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.
     pub are_builders_unlisted: bool,
-    /// Why the latest block lacked builders' bids, if that block is of the last epochs.
-    pub lost_bids: Option<LostBids>,
 
     /// How many validators the lock has.
     pub validators: usize,
@@ -110,10 +112,12 @@ pub struct Facts {
     pub blocks: Vec<Tally>,
     /// The same for all other kinds of duties.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
-    /// What the chain has paid for the recent epochs through which this node has run, the oldest first.
-    pub rewards: Vec<EpochRewards>,
-    /// The latest block of the last epochs that has lost fees.
-    pub lost_fee: Option<LostFee>,
+    /// What the accounts say of the latest attestations.
+    pub earning: Earning,
+    /// The latest broken promise of a builder that the cluster still trusts.
+    pub broken_trust: Option<BrokenTrust>,
+    /// The failures that nothing has ended yet, however old they are.
+    pub failures: Vec<Failure>,
 }
 
 impl Facts {
@@ -145,6 +149,23 @@ impl Facts {
     pub(crate) fn shares_notice(&self) -> Option<SharesNotice> {
         self.shares.notice(self.epoch, |peer| self.operator(peer.0.into()))
     }
+}
+
+/// A party's latest attempt, which has failed.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// Who has failed.
+    pub party: Party,
+    /// Its position, if it is a beacon node or a peer.
+    pub position: Option<usize>,
+    /// What it has attempted.
+    pub work: Work,
+    /// How it has failed.
+    pub fault: Fault,
+    /// The slot of the duty.
+    pub slot: Slot,
+    /// When that began, in Unix seconds.
+    pub time: u64,
 }
 
 /// What exactly keeps a node from being ready.
@@ -224,7 +245,7 @@ pub struct NodeFacts {
     pub has_other_lock: bool,
     /// How many nodes it reaches only through this one, by its own word.
     pub reached_through_me: usize,
-    /// Whether it has reported that it cannot do its duties.
+    /// Whether it has reported that it cannot do its duties. For this node: whether signers that it needs do not answer.
     pub says_unable: bool,
     /// The epoch of the last fork in the schedule that it follows, if it has told that.
     pub last_fork_epoch: Option<Epoch>,

@@ -2,6 +2,7 @@
 
 mod beacon_nodes;
 pub(crate) mod bottleneck;
+mod failures;
 mod gloas;
 mod income;
 mod own_node;
@@ -10,6 +11,7 @@ mod risks;
 mod tasks;
 
 pub use self::beacon_nodes::fork_dissent_text;
+pub use self::failures::remembered;
 pub(crate) use self::gloas::fork_readiness;
 pub use self::gloas::gap_names;
 pub use self::income::of_loss;
@@ -43,9 +45,12 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     }
     troubles.extend(beacon_nodes::no_finality(facts));
     troubles.extend(income::missed_duties(facts, nodes));
-    troubles.extend(income::lost_fee(facts));
+    troubles.extend(beacon_nodes::late_heads(facts));
+    troubles.extend(income::poor_rewards(facts, nodes));
+    troubles.extend(income::broken_trust(facts));
+    troubles.extend(failures::shown(facts, nodes));
     troubles.extend(beacon_nodes::lapses(facts));
-    troubles.extend(income::builders_off(facts).or_else(|| income::lost_bids(facts)));
+    troubles.extend(income::builders_off(facts));
     troubles.extend(bottleneck::finding(facts, nodes));
     troubles.extend(own_node::fork_ahead(facts));
     troubles.extend(beacon_nodes::fork_schedule(facts));
@@ -70,7 +75,11 @@ fn drop_what_a_stop_explains(troubles: &mut Vec<Finding>, facts: &Facts, nodes: 
     // The peers have stopped for the same reason, and that needs no repair. Whatever else is wrong still does.
     if facts.readiness == Readiness::Brake {
         troubles.retain(|trouble| match trouble.key {
-            Subject::Standstill | Subject::NotReady | Subject::Duties | Subject::PeerSigning(_) => false,
+            Subject::Standstill
+            | Subject::NotReady
+            | Subject::Duties
+            | Subject::Loss(_)
+            | Subject::PeerSigning(_) => false,
             Subject::Peer(position) => nodes.all[position].state != NodeState::Unable,
             _ => true,
         });

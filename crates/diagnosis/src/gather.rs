@@ -8,8 +8,9 @@ use duty::{DutyKind, Reason, Time};
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 
+use crate::attempts::{Attempt, Party};
 use crate::exits;
-use crate::facts::{Age, EpochRewards, Facts, NodeFacts, Obstacle, Stages, Tally, Wait};
+use crate::facts::{Age, Facts, Failure, NodeFacts, Obstacle, Stages, Tally, Wait};
 use crate::history::{History, KINDS, Steps};
 use crate::identity::Identity;
 use crate::nicknames::with_nicknames;
@@ -28,12 +29,6 @@ const WAITING_EPOCHS: u64 = 3;
 
 /// Within so many slots the node has read the blocks that should include a vote.
 const INCLUSION_SLOTS: u64 = 5;
-
-/// For how many epochs a lost fee is a trouble: as long as a missed block.
-const FEE_EPOCHS: u64 = 3;
-
-/// The rewards of an epoch are known two epochs later, and count for two more.
-const REWARD_EPOCHS: u64 = 4;
 
 /// A node's observations, as they are read at one time.
 struct Moment<'a> {
@@ -65,8 +60,6 @@ impl Facts {
         let is_in_outage = |slot| observed.outages.covers(slot, spec);
         let mut by_kind =
             BTreeMap::from(KINDS.map(|kind| (kind, tallies(history, kind, slot, is_in_outage))));
-        let first_recent_slot = Slot(slot.0.saturating_sub(FEE_EPOCHS * spec.slots_per_epoch));
-        let recent_lost_fee = observed.lost_fee.iter().filter(|fee| fee.slot > first_recent_slot);
         let latest_head = overview.reports.iter().flatten().filter_map(|report| report.head_slot).max();
         let conditions = overview.local.iter().map(|own| own.report.condition);
         Facts {
@@ -93,6 +86,7 @@ impl Facts {
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             lapses: observed.lapses.clone(),
+            are_heads_late: observed.heads.are_late(),
             is_split: !overview.split.is_empty(),
             fork_dissent: observed.fork_dissent.clone(),
             epochs_without_finality: moment.epochs_without_finality(),
@@ -102,7 +96,6 @@ impl Facts {
             has_passed_gloas_tests: observed.gloas.have_all_passed(),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
-            lost_bids: observed.builders.lost_bids_since(first_recent_slot),
             validators: identity.validators,
             active: unslashed
                 .filter(|validator| validator.is_active || validator.has_activated(epoch))
@@ -119,8 +112,13 @@ impl Facts {
             attestations: by_kind.remove(&DutyKind::Attester).unwrap_or_default(),
             blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
             other_duties: by_kind,
-            rewards: moment.recent_rewards(),
-            lost_fee: recent_lost_fee.chain(&observed.broken_trust).max_by_key(|fee| fee.slot).cloned(),
+            earning: observed.earning,
+            broken_trust: observed.broken_trust.clone(),
+            failures: observed
+                .attempts
+                .failures()
+                .filter_map(|attempt| moment.failure(attempt, identity))
+                .collect(),
         }
     }
 }
@@ -163,6 +161,7 @@ impl Moment<'_> {
         };
         if usize::from(peer.0) == self.me {
             node.age = self.own_age();
+            node.says_unable = observed.lacks_signer();
             node.last_fork_epoch = Some(spec.last_fork_epoch());
             node.signed = self.signatures_after(Slot(0), peer);
             return node;
@@ -281,12 +280,15 @@ impl Moment<'_> {
         unfinalized.max(unjustified.unwrap_or(0))
     }
 
-    /// The losses of a start or of an outage have their own findings, which end with their causes.
-    fn recent_rewards(&self) -> Vec<EpochRewards> {
-        let since = self.observed.outages.last_end().unwrap_or(self.observed.started);
-        let settled_from = self.spec.epoch_of(self.spec.slot_at_ns(since.0)).0 + WAITING_EPOCHS;
-        let first = Epoch(settled_from.max(self.epoch().0.saturating_sub(REWARD_EPOCHS)));
-        self.observed.rewards.iter().filter(|rewards| rewards.epoch >= first).copied().collect()
+    fn failure(&self, attempt: &Attempt, identity: &Identity) -> Option<Failure> {
+        let Attempt { party, work, slot, fault, .. } = attempt.clone();
+        let position = match &party {
+            Party::BeaconNode(name) => self.observed.beacon_endpoints.iter().position(|other| other == name),
+            Party::Peer(name) => identity.peers.iter().position(|other| other == name),
+            _ => None,
+        };
+        let time = unix_time(Time(self.spec.slot_start_ns(slot)), self.spec);
+        Some(Failure { party, position, work, fault: fault?, slot, time })
     }
 }
 
@@ -348,7 +350,7 @@ mod tests {
     use duty::{Duty, StartCheck};
 
     use super::*;
-    use crate::facts::{FeeLoss, LostFee, OpenedKeystores};
+    use crate::facts::OpenedKeystores;
     use crate::history::Inclusion;
     use crate::samples::spec;
 
@@ -356,29 +358,6 @@ mod tests {
     fn wait(observed: &Observations, readiness: Readiness, age_s: i64) -> Option<Wait> {
         let now = Time(0).plus_ms(1_000 * age_s);
         Moment { observed, overview: &Overview::default(), me: 0, now, spec: &spec() }.wait(readiness, 4, 3)
-    }
-
-    #[test]
-    fn a_lost_fee_counts_for_three_epochs() {
-        let mut observed = Observations::new(0, Time(0));
-        observed.lost_fee = Some(LostFee { slot: Slot(8), loss: FeeLoss::Missing, leader: None });
-        let counts = |slot| {
-            let now = Time(spec().slot_start_ns(Slot(slot)));
-            Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee.is_some()
-        };
-        assert_eq!([31, 32].map(counts), [true, false]);
-    }
-
-    #[test]
-    fn broken_trust_still_counts_after_a_month() {
-        let mut observed = Observations::new(0, Time(0));
-        let loss = FeeLoss::BrokenTrust { builder: "a".to_owned(), command: String::new() };
-        observed.broken_trust = Some(LostFee { slot: Slot(8), loss, leader: None });
-        let now = Time(spec().slot_start_ns(Slot(31 * 7_200)));
-        assert_eq!(
-            Facts::gather(&Identity::default(), 0, &observed, now, &spec()).lost_fee,
-            observed.broken_trust
-        );
     }
 
     #[test]

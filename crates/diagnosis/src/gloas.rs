@@ -9,6 +9,7 @@ use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, Spec};
 
 pub use self::gaps::{ExecutionProblem, Gap, GapKinds, Grade, Party, TestAnswer};
 pub use self::line::{ForkReadiness, fork_line};
+use crate::step::Step;
 use crate::words::Advice;
 
 /// The announced first epochs of Gloas. A fork can be postponed, so they serve only for warnings, and never for signing.
@@ -26,7 +27,7 @@ pub fn announcement_missed() -> Advice {
 pub fn builders_unlisted() -> Advice {
     Advice::new(
         "builders are switched on, but none is listed, and from Gloas on the beacon node does not ask the relays of MEV-boost",
-        "list them with `phalanx suggest builders`, or settle on `--none`",
+        Step::suggest_builders("list them with `phalanx suggest builders`, or settle on `--none`"),
     )
 }
 

@@ -3,14 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Reason, Seat, Time};
+use cluster::GroupKey;
+use duty::{BeaconNodeId, Duty, DutyKind, EpochDuties, Input, Lead, Notice, Reason, Seat, Time};
 use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
+use serde::{Deserialize, Serialize};
 
 use crate::status::Outcome;
 
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;
+
+/// So many slots with attestations are kept in any case, because the rule for their loss counts duties.
+const KEPT_ATTESTATIONS: usize = 4;
 
 /// The duties that are shown. The others are steps of these.
 pub(crate) const KINDS: [DutyKind; 8] = [
@@ -103,6 +108,33 @@ pub struct Steps {
     pub are_peers_excused: bool,
     /// What the chain shows of it.
     pub inclusion: Inclusion,
+    /// The first of its validators.
+    pub first_key: Option<GroupKey>,
+    /// What each beacon node that was asked for the block has done.
+    pub builds: BTreeMap<BeaconNodeId, Build>,
+    /// Who has proposed the block first, and whose turn it was.
+    pub lead: Option<Lead>,
+    /// The node that has provably chosen the block.
+    pub author: Option<PeerIndex>,
+    /// Whether the ledger has let this node sign the block.
+    pub is_permitted: bool,
+    /// Whether this node worked and had its peers when the duty ended. `None` until its parties are judged.
+    pub is_witnessed: Option<bool>,
+}
+
+/// A beacon node's work on a block, with times as in [`Steps`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Build {
+    /// When it was first asked.
+    pub asked: i64,
+    /// When it delivered its first block.
+    pub built: Option<i64>,
+    /// Whether it was asked too late, or was known to be unhealthy.
+    pub is_excused: bool,
+    /// Whether its block has no transactions.
+    pub is_empty: bool,
+    /// Whether its block has another fee recipient than the cluster's.
+    pub pays_other_address: bool,
 }
 
 impl Steps {
@@ -149,7 +181,8 @@ impl Steps {
 }
 
 /// What an unfinished duty waits for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Stall {
     /// The beacon node's data.
     #[default]
@@ -210,6 +243,7 @@ impl History {
                 let is_slashed = self.slashed.contains(&key.0);
                 self.step(*duty, now, spec, |steps, _| {
                     steps.expected += 1;
+                    steps.first_key.get_or_insert(*key);
                     steps.slashed += usize::from(is_slashed);
                 });
             }
@@ -220,6 +254,12 @@ impl History {
                     steps.leader = Some(*leader);
                 }
             }),
+            Notice::BlockLed { duty, lead } => {
+                self.step(*duty, now, spec, |steps, _| steps.lead = Some(*lead))
+            }
+            Notice::BlockChosen { duty, leader } => {
+                self.step(*duty, now, spec, |steps, _| steps.author = Some(*leader))
+            }
             Notice::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
                 let peer = share.number() - 1;
                 steps.signers.insert(peer);
@@ -268,6 +308,9 @@ impl History {
                     steps.done = steps.done_seats.len();
                 }
             }),
+            Input::Permitted { duty, permit: Ok(permit) } if duty.kind == DutyKind::Proposer => {
+                self.step(*duty, now, spec, |steps, _| steps.is_permitted = !permit.granted().is_empty());
+            }
             Input::Resolved(duties) => self.plan(duties),
             _ => {}
         }
@@ -311,7 +354,7 @@ impl History {
         self.changes += 1;
     }
 
-    fn step(&mut self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
+    pub(crate) fn step(&mut self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
         // What became of a duty before the start is unknown here. Only a block is looked for on the chain, and must not go unnoticed.
         // Proposer preferences are signed up to two epochs before their slot.
         let is_ahead = duty.kind == DutyKind::ProposerPreferences;
@@ -328,7 +371,9 @@ impl History {
                 return;
             }
             // How far ahead duties may be is bounded by the engine.
-            self.duties.retain(|duty, _| duty.slot >= oldest);
+            let attestations = self.duties.keys().rev().filter(|duty| duty.kind == DutyKind::Attester);
+            let kept: Vec<Duty> = attestations.take(KEPT_ATTESTATIONS).copied().collect();
+            self.duties.retain(|duty, _| duty.slot >= oldest || kept.contains(duty));
         }
         let steps = self.duties.entry(duty).or_default();
         steps.are_peers_excused |= is_before_start || is_ahead;
@@ -448,9 +493,14 @@ mod tests {
         assert_eq!(steps.signers, BTreeSet::from([0, 1]));
         assert_eq!(steps.missed, BTreeSet::from([Reason::PartialsMissing]));
 
-        let later = Duty::new(Slot(70 + 3 * 32), DutyKind::Attester);
-        history.noticed(&Notice::Expected { duty: later, key }, PeerIndex(0), time(later.slot.0, 0), &spec);
-        assert_eq!(history.duties.keys().collect::<Vec<_>>(), [&later]);
+        // An old attestation stays until enough later ones are there to judge by.
+        for epochs in 3..=7 {
+            assert!(history.duties.contains_key(&duty), "before epoch {epochs}");
+            let later = Duty::new(Slot(70 + epochs * 32), DutyKind::Attester);
+            let expected = Notice::Expected { duty: later, key };
+            history.noticed(&expected, PeerIndex(0), time(later.slot.0, 0), &spec);
+        }
+        assert!(!history.duties.contains_key(&duty));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. The screens and the
-//! alerts show findings, and do not judge a running node for themselves.
+//! alerts show findings, and do not judge for themselves. That holds for `phalanx check` too, whose [`probes`] are judged here.
 //!
 //! **Never here:** a clock, a lock, a file or a socket. So the simulator can test the diagnosis against what its chain has lost
 //! (`tests/it/situations.rs`).
@@ -16,7 +16,9 @@
 
 #![forbid(unsafe_code)]
 
+pub mod attempts;
 pub mod beacon_nodes;
+mod block_steps;
 pub mod exits;
 pub mod explanation;
 pub mod facts;
@@ -29,21 +31,28 @@ pub mod losses;
 mod nicknames;
 mod nodes;
 pub mod observations;
+pub mod probes;
 pub mod protocol;
 mod readiness;
+mod review;
+pub mod rewards;
 pub mod risk;
 pub mod samples;
 pub mod shares;
 mod snapshot;
 pub mod status;
+mod step;
 pub mod validator_status;
 mod verdict;
 pub mod words;
 
+pub use block_steps::BlockSteps;
 pub use facts::Facts;
 pub use identity::Identity;
 pub use nicknames::with_nicknames;
 pub use observations::Observations;
 pub use readiness::Readiness;
+pub use review::review;
 pub use status::NodeStatus;
+pub use step::Step;
 pub use verdict::diagnose;

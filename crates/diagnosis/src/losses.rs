@@ -4,17 +4,19 @@
 use duty::{DutyKind, Reason};
 use eth::Slot;
 
+use crate::attempts::Miss;
 use crate::facts::{Facts, Tally};
 use crate::history::Stall;
 use crate::risk::Lapse;
 use crate::status::Subject;
-use crate::words::Advice;
+use crate::step::{Step, cause_and_step};
+use crate::words::{Advice, seconds};
 
 /// The cause of every duty that was missed in an outage, at whichever step it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were connected.";
 
-const LEFT_OUT: &str =
-    "It was published, but the chain does not include it. Check the beacon node and its peers.";
+/// With so many epochs in the accounts, those find the losses that do not follow each other.
+const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each costs its reward and a penalty";
 const UNPAID: &str = "which the network needs but does not pay for";
@@ -96,21 +98,26 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
 }
 
-/// What is being lost, by the duties after this slot. The costliest comes first.
+/// The frequent duties that are being lost after this slot, the costliest first. The attempts remember the loss of a rare one.
 pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
-    RULES.iter().filter_map(move |rule| judge(rule, facts.tallies(rule.kind), after))
+    RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| judge(rule, facts, after))
 }
 
-fn judge(rule: &'static Rule, tallies: &[Tally], after: Slot) -> Option<Loss> {
-    // What follows from another loss is told with that one.
-    let is_consequence = |tally: &Tally| {
-        matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
-    };
+/// What follows from another loss is told with that one.
+pub(crate) fn is_consequence(tally: &Tally) -> bool {
+    matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
+}
+
+fn judge(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
+    let tallies = facts.tallies(rule.kind);
+    let must_be_in_a_row = rule.kind == DutyKind::Attester && facts.earning.epochs >= ENOUGH_EPOCHS;
+    let latest = if must_be_in_a_row { rule.lost } else { rule.of };
+
     let judged =
         tallies.iter().filter(|tally| tally.slot > after && !tally.is_awaited && !is_consequence(tally));
     // Too few nodes are one trouble, whatever they cost.
     let is_lost = |tally: &Tally| is_missed(tally) && !tally.is_in_outage;
-    let lost: Vec<&Tally> = judged.clone().take(rule.of).filter(|tally| is_lost(tally)).collect();
+    let lost: Vec<&Tally> = judged.clone().take(latest).filter(|tally| is_lost(tally)).collect();
     if lost.len() < rule.lost || !judged.take(rule.recent).any(is_lost) {
         return None;
     }
@@ -124,27 +131,55 @@ pub fn is_missed(tally: &Tally) -> bool {
 }
 
 /// Why signatures of a duty were lost. The engine names a reason only when the duty expires.
-pub fn cause(tally: &Tally, kind: DutyKind) -> Option<&'static str> {
+pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
-        _ if tally.is_in_outage => Some(TOO_FEW_NODES),
-        Some(reason) => Some(reason.text_for(kind)),
-        None if tally.is_left_out => Some(LEFT_OUT),
+        _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),
+        Some(reason) => Some(reason.text_for(kind).to_owned()),
+        None if tally.is_left_out => Some(of_miss(&Miss::LeftOut, kind).sentences()),
         None => None,
     }
 }
 
-/// The cause of a missed duty, and the next step. The first sentence of a reason's text is its cause.
+/// The cause of a missed duty, and the next step.
 pub(crate) fn advice(tally: &Tally, kind: DutyKind) -> Advice {
-    let Some(text) = cause(tally, kind) else { return of_stall(tally.stall) };
-    let (cause, step) = text.split_once(". ").unwrap_or((text, "`phalanx replay --missed` shows each step"));
-    Advice::new(cause, step)
+    match tally.reason {
+        _ if tally.is_in_outage => Advice::new(TOO_FEW_NODES, Step::CallOperators),
+        Some(reason) => of_reason(reason, kind),
+        None if tally.is_left_out => of_miss(&Miss::LeftOut, kind),
+        None => of_stall(tally.stall),
+    }
+}
+
+pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
+    match miss {
+        Miss::Reason(code) => match Reason::with_code(code) {
+            Some(reason) => of_reason(reason, kind),
+            None => Advice::new("another release has recorded the cause", Step::ReadReport),
+        },
+        Miss::Stalled(stall) => of_stall(*stall),
+        Miss::LeftOut => {
+            Advice::new("it was published, but the chain does not include it", Step::ConnectBeaconNode)
+        }
+        Miss::Late(ms) => Advice::new(
+            format!("it was published late, {} into its slot, and the chain has skipped it", seconds(*ms)),
+            "run `phalanx replay --missed`, which shows the step that took the time",
+        ),
+        Miss::Unseen => Advice::new(
+            "this node has not seen the duty: it was not running, or its beacon node did not name the proposer",
+            "compare with the other operators' `phalanx report`",
+        ),
+    }
+}
+
+fn of_reason(reason: Reason, kind: DutyKind) -> Advice {
+    Advice::new(cause_and_step(reason, kind).0, Step::EndReason(reason, kind))
 }
 
 fn of_stall(stall: Stall) -> Advice {
     match stall {
         Stall::Fetch => Advice::new(
             "the beacon node has not delivered what to sign",
-            "check that it is up, synced and fast enough",
+            Step::EndReason(Reason::BeaconNodeSilent, DutyKind::Attester),
         ),
         Stall::Consensus => Advice::new(
             "the cluster has not agreed on what to sign",

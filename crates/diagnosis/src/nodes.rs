@@ -78,7 +78,7 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
     let node = &facts.nodes[position];
     let is_me = position == facts.me;
     let is_unable = if is_me {
-        !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum)
+        node.says_unable || (!facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum))
     } else {
         // Without a quorum every node says so.
         node.says_unable && has_quorum && (!facts.is_quorum_new || node.age == Age::Connecting)

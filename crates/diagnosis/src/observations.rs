@@ -1,8 +1,10 @@
 //! All that a running node has observed of itself, its peers and its beacon nodes. The node's parts write here, and so does the simulator.
 
 mod ability;
+mod blocks;
 mod engine;
 mod gloas;
+mod heads;
 mod liveness;
 mod outages;
 mod peers;
@@ -21,15 +23,18 @@ use eth::{Epoch, ValidatorIndex};
 use qbft::PeerIndex;
 
 pub use self::gloas::{GloasResults, GloasTest};
+use self::heads::Heads;
 pub use self::liveness::{BETWEEN_LOOKS, Liveness};
 use self::outages::Outages;
 pub use self::peers::PeerReports;
 pub(crate) use self::peers::program;
 pub use self::signing::SigningCoverage;
+use crate::attempts::{Attempts, Fault};
 use crate::exits::Exits;
-use crate::facts::{BackupNeed, BuilderStatus, EpochRewards, ForkDissent, LostFee, OpenedKeystores, Ways};
+use crate::facts::{BackupNeed, BookedBlock, BrokenTrust, BuilderStatus, ForkDissent, OpenedKeystores, Ways};
 use crate::gloas::Gap;
 use crate::history::History;
+use crate::rewards::Earning;
 use crate::risk::{Lapse, Risk};
 use crate::shares::SharesFacts;
 use crate::status::Change;
@@ -59,6 +64,10 @@ pub trait OwnSigners: Send + Sync {
     fn name_for(&self, key: &GroupKey) -> String;
     /// How many validators they sign for.
     fn validator_count(&self) -> usize;
+    /// Whether one of them has this name.
+    fn includes(&self, name: &str) -> bool;
+    /// Whether only the signers with these names have some validator's key share.
+    fn depends_on(&self, names: &BTreeSet<String>) -> bool;
 }
 
 /// The state of a node and its surroundings.
@@ -68,6 +77,8 @@ pub struct Observations {
     needed: usize,
     pub(crate) started: Time,
 
+    /// The names of all nodes, in the operators' order.
+    pub peer_names: Vec<String>,
     pub(crate) connected: BTreeSet<PeerIndex>,
     /// When a quorum of peers was last connected.
     quorum_at: Time,
@@ -99,6 +110,9 @@ pub struct Observations {
     pub finality: Option<(Epoch, Epoch)>,
     /// Whether duties of the current epoch are missing.
     pub are_duties_unknown: bool,
+    pub(crate) heads: Heads,
+    /// Whether the network always has transactions, so that a block without any shows a fault.
+    pub expects_transactions: bool,
 
     /// When a validator client last sent a request.
     pub client_heard_at: Time,
@@ -108,6 +122,8 @@ pub struct Observations {
     pub signers: Option<Arc<dyn OwnSigners>>,
     /// How many of them have not yet reported their key shares for the first time.
     pub starting_signers: usize,
+    /// The names of the remote signers that have stopped answering.
+    pub silent_signers: BTreeSet<String>,
     /// Whether the node has keystores, and none has opened.
     pub are_keystores_locked: bool,
     /// The progress of the decryption, while it lasts.
@@ -161,12 +177,14 @@ pub struct Observations {
     pub exits: Exits,
     /// What became of the last epochs' duties.
     pub history: History,
-    /// What the chain has paid in the latest epochs that are accounted for, the oldest first.
-    pub rewards: Vec<EpochRewards>,
-    /// The latest block that has not paid its fees.
-    pub lost_fee: Option<LostFee>,
+    /// What became of each party's latest attempt, also before this start.
+    pub attempts: Attempts,
+    /// What the accounts say of the latest attestations.
+    pub earning: Earning,
+    /// The latest proposal in the accounts.
+    pub latest_booked_block: Option<BookedBlock>,
     /// The latest broken promise of a builder that the cluster still trusts, however old it is.
-    pub broken_trust: Option<LostFee>,
+    pub broken_trust: Option<BrokenTrust>,
     /// Whether the cluster has settled which builders it asks from Gloas on.
     pub builders: BuilderStatus,
     /// What the tests of the readiness for Gloas have found.
@@ -229,9 +247,19 @@ impl Observations {
 
     /// The conditions for earning under Gloas that this node's parties are not known to meet.
     pub fn gloas_gaps(&self) -> Vec<Gap> {
-        self.gloas.gaps(|position| {
+        let mut gaps = self.gloas.gaps(|position| {
             let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
             own.is_some_and(|own| crate::beacon_nodes::remedy(own.report.condition).is_some())
-        })
+        });
+
+        for attempt in self.attempts.failures() {
+            let Some(Fault::Gloas(remembered)) = &attempt.fault else { continue };
+            for gap in remembered {
+                if !gaps.iter().any(|known| known.covers(gap)) {
+                    gaps.push(gap.clone());
+                }
+            }
+        }
+        gaps
     }
 }

@@ -8,7 +8,8 @@ use duty::beacon_nodes::{
 use eth::{Checkpoint, Epoch, Fork, Genesis, Preset, Root, Slot, Spec, Version};
 use qbft::PeerIndex;
 
-use crate::facts::{Age, Facts, NodeFacts, Tally, Wait};
+use crate::attempts::{Fault, Party, Work};
+use crate::facts::{Age, Facts, Failure, NodeFacts, Tally, Wait};
 use crate::readiness::Readiness;
 use crate::validator_status::Stage;
 
@@ -61,6 +62,19 @@ pub fn restart(facts: &mut Facts, nodes: &[usize]) {
 /// A duty of one validator.
 pub fn tally(slot: u64, succeeded: usize) -> Tally {
     Tally { slot: Slot(slot), succeeded, expected: 1, ..Tally::default() }
+}
+
+/// Adds a failure at the block of slot 9.
+pub fn fail(facts: &mut Facts, fault: Fault) {
+    let work = Work::Duty(duty::DutyKind::Proposer);
+    facts.failures.push(Failure {
+        party: Party::Cluster,
+        position: None,
+        work,
+        fault,
+        slot: Slot(9),
+        time: 108,
+    });
 }
 
 /// A letter for each node.

@@ -103,7 +103,7 @@ impl SharesFacts {
             (SharesState::HandingOver(_), Some(failure), _) => {
                 let failure = failure.advice();
                 cause.push_str(&format!(". But {}", failure.cause));
-                (Urgency::Alarm, failure.step)
+                (Urgency::Alarm, failure.step.to_string())
             }
             (SharesState::Removed(_), ..) => {
                 (Urgency::None, "the node then puts them away, and stops for good".to_owned())
@@ -112,7 +112,7 @@ impl SharesFacts {
             (_, _, Some(Remedy::RunNewNode)) => (Urgency::Reminder, self.step(Remedy::RunNewNode)),
             (_, _, Some(remedy)) => (Urgency::Alarm, self.step(remedy)),
         };
-        Some(SharesNotice { advice: Advice { cause, step }, urgency })
+        Some(SharesNotice { advice: Advice::new(cause, step), urgency })
     }
 
     fn cause(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<String> {
@@ -208,7 +208,7 @@ mod tests {
                 ahead.advice.cause.ends_with("expire after epoch 9, at 1970-01-01 01:04:00 UTC"),
                 "{ahead:?}"
             );
-            assert!(ahead.urgency == urgency && ahead.advice.step.contains(way_out), "{ahead:?}");
+            assert!(ahead.urgency == urgency && ahead.advice.step.to_string().contains(way_out), "{ahead:?}");
             let past = notice(&facts, 10).advice;
             assert!(
                 past.cause.ends_with("have expired with epoch 9") && past.step == ahead.advice.step,
@@ -229,9 +229,12 @@ mod tests {
         for state in [SharesState::Behind(LAST), SharesState::Contradicted(vec![PeerIndex(1)])] {
             let after =
                 |seconds| notice(&SharesFacts { fetching_for_s: Some(seconds), ..facts(state.clone()) }, 20);
-            assert!(after(5).urgency == Urgency::None && !after(5).advice.step.contains("phalanx"));
             assert!(
-                after(300).urgency == Urgency::Alarm && after(300).advice.step.contains("a newer backup")
+                after(5).urgency == Urgency::None && !after(5).advice.step.to_string().contains("phalanx")
+            );
+            assert!(
+                after(300).urgency == Urgency::Alarm
+                    && after(300).advice.step.to_string().contains("a newer backup")
             );
         }
     }
@@ -240,7 +243,7 @@ mod tests {
     fn only_an_operator_who_has_abandoned_a_change_is_told_how_to_keep_ended_key_shares() {
         for has_abandoned in [false, true] {
             let told = notice(&SharesFacts { has_abandoned, ..facts(SharesState::Behind(LAST)) }, 20);
-            assert_eq!(told.advice.step.contains("--no-new-shares"), has_abandoned);
+            assert_eq!(told.advice.step.to_string().contains("--no-new-shares"), has_abandoned);
         }
     }
 }

@@ -85,6 +85,7 @@ impl NodeStatus {
             backup_due: facts.backup_need.map(|need| backup_advice(need).sentences()),
             former_shares: observed.former_shares.clone(),
             recovery: observed.recovery.clone(),
+            promise_broken_by: facts.broken_trust.map(|broken| broken.builder),
             peers,
             protocol: observed.protocol.as_ref().map(|used| Protocol::of(used, identity, &operators)),
             beacon_nodes,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::subject::Subject;
 pub use self::verdict::{ClusterState, Finding, Level, Margin, NodeState, NodeVerdict, Verdict};
+pub use crate::step::ChangeKind;
 
 /// A node that waits for its key shares to begin has no status yet, and serves only its title at this path.
 pub const STARTING_PATH: &str = "/starting";
@@ -49,6 +50,9 @@ pub struct NodeStatus {
     /// Who keeps the parcel of this node, or how far a restored one is with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
+    /// The latest builder that has broken a promise, and is still trusted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub promise_broken_by: Option<String>,
     /// All nodes, in the operators' order.
     pub peers: Vec<Peer>,
     /// Missing until a peer has connected and shown what it speaks.
@@ -146,6 +150,8 @@ pub struct Change {
     pub author: String,
     /// Where it stands, in words that can follow the title.
     pub state: String,
+    /// The same for programs.
+    pub stage: ChangeStage,
     /// Whether it is being carried out, and each node restarts for that.
     pub restarts_nodes: bool,
     /// Whether nothing more will happen.
@@ -160,15 +166,15 @@ pub struct Change {
     pub expires_s: u64,
 }
 
-/// The kinds of suggestions that a finding can advise.
+/// What a suggestion waits for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ChangeKind {
-    /// A list of builders.
-    Builders,
-    /// The replacement of an operator.
-    ReplaceOperator,
-    /// Any other kind, or one that the node does not tell.
+pub enum ChangeStage {
+    /// Further approvals.
+    Approvals,
+    /// Its author, who has to collect the exit files.
+    Collection,
+    /// Nobody, or the node is of release 0.6.0 or earlier and does not tell.
     #[default]
     #[serde(other)]
     Other,
@@ -262,6 +268,9 @@ pub struct OwnBeaconNode {
     /// How long it takes to answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<i64>,
+    /// The slot for which it has last been asked for a block, if it has built a good one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub built_slot: Option<Slot>,
     /// All but the name in one line, for `status` and `check`.
     pub line: String,
 }

@@ -1,5 +1,7 @@
 //! Makes sentences of phrases.
 
+use crate::step::Step;
+
 /// The text with a capital letter.
 pub fn capitalized(text: &str) -> String {
     let mut characters = text.chars();
@@ -19,27 +21,32 @@ pub(crate) fn listed(items: impl Iterator<Item = String>) -> String {
     }
 }
 
+/// As in `4.25 s`.
+pub(crate) fn seconds(ms: i64) -> String {
+    format!("{:.2} s", ms as f64 / 1_000.0)
+}
+
 /// A cause with the next step. Both are phrases: a screen adds the capital letter and the full stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advice {
     /// What has happened.
     pub cause: String,
     /// What the operator does next.
-    pub step: String,
+    pub step: Step,
 }
 
 impl Advice {
-    pub(crate) fn new(cause: impl Into<String>, step: impl Into<String>) -> Advice {
+    pub(crate) fn new(cause: impl Into<String>, step: impl Into<Step>) -> Advice {
         Advice { cause: cause.into(), step: step.into() }
     }
 
     /// Both in whole sentences.
     pub fn sentences(&self) -> String {
-        format!("{} {}", sentence(&self.cause), sentence(&self.step))
+        format!("{} {}", sentence(&self.cause), sentence(&self.step.to_string()))
     }
 
     /// Both as a line of the log has them, without the last full stop.
     pub fn text(&self) -> String {
-        format!("{}. {}", self.cause, capitalized(self.step.trim_end_matches('.')))
+        format!("{}. {}", self.cause, capitalized(self.step.to_string().trim_end_matches('.')))
     }
 }

@@ -46,7 +46,6 @@ use crate::config::{Config, share_of};
 use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
-use crate::leader_shares::LeaderShares;
 use crate::missed::{Progress, miss_cause};
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
@@ -154,7 +153,6 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
-    leader_shares: LeaderShares,
     /// For each kind of duty: how often the round timeout had to double lately.
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
@@ -222,7 +220,6 @@ impl Engine {
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
             presence: Presence::new(config.peers),
             announced: statuses::Announced::default(),
-            leader_shares: LeaderShares::default(),
             doublings: BTreeMap::new(),
             window,
             config,

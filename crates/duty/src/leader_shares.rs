@@ -3,12 +3,7 @@
 //! The leader of a block can lose it, and through a builder keep its fees. The order of leaders limits that to one block in n only as long
 //! as nobody leads in place of others.
 
-use std::collections::VecDeque;
-
 use qbft::PeerIndex;
-
-/// How many of the latest blocks are compared.
-const BLOCKS: usize = 32;
 
 /// A single block beyond a node's turns is what any slow leader causes now and then.
 const LEAST_EXCESS: usize = 2;
@@ -26,20 +21,29 @@ pub struct LeaderShare {
     pub blocks: usize,
 }
 
-/// The latest decided blocks, each with the node whose turn it was and the node that led it.
-#[derive(Debug, Default)]
-pub(crate) struct LeaderShares(VecDeque<(PeerIndex, PeerIndex)>);
+/// Who has led a decided block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lead {
+    /// The first node in the order of leaders that was present.
+    pub turn: PeerIndex,
+    /// The node that has proposed the block first.
+    pub leader: PeerIndex,
+}
 
-impl LeaderShares {
-    /// Counts a block. Returns its leader's share if this block was another node's turn, and the leader has had half as many blocks again
-    /// as turns.
-    pub(crate) fn count(&mut self, turn: PeerIndex, leader: PeerIndex) -> Option<LeaderShare> {
-        self.0.push_front((turn, leader));
-        self.0.truncate(BLOCKS);
-        let turns = self.0.iter().filter(|(turn, _)| *turn == leader).count();
-        let led = self.0.iter().filter(|(_, led_by)| *led_by == leader).count();
+impl LeaderShare {
+    /// How many of the latest blocks are compared.
+    pub const BLOCKS: usize = 32;
+
+    /// Takes the cluster's blocks, the latest first. Returns the share of that block's leader if it was another node's turn, and the
+    /// leader has had half as many blocks again as turns.
+    pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
+        let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
+        let Lead { turn, leader } = *leads.first()?;
+        let turns = leads.iter().filter(|lead| lead.turn == leader).count();
+        let led = leads.iter().filter(|lead| lead.leader == leader).count();
+
         let is_skewed = turn != leader && led >= turns + LEAST_EXCESS.max(turns.div_ceil(2));
-        if is_skewed { Some(LeaderShare { leader, led, turns, blocks: self.0.len() }) } else { None }
+        if is_skewed { Some(LeaderShare { leader, led, turns, blocks: leads.len() }) } else { None }
     }
 }
 
@@ -49,10 +53,11 @@ mod tests {
 
     /// The turns go round among four nodes. Each digit is the leader of a block. Returns the numbers of the blocks that cause a warning.
     fn warnings(leaders: &str) -> Vec<usize> {
-        let mut shares = LeaderShares::default();
+        let mut leads = Vec::new();
         let blocks = leaders.bytes().filter(u8::is_ascii_digit).enumerate();
         let is_skewed = |(number, leader): &(usize, u8)| {
-            shares.count(PeerIndex(*number as u8 % 4), PeerIndex(leader - b'0')).is_some()
+            leads.insert(0, Lead { turn: PeerIndex(*number as u8 % 4), leader: PeerIndex(leader - b'0') });
+            LeaderShare::if_skewed(&leads).is_some()
         };
         blocks.filter(is_skewed).map(|(number, _)| number).collect()
     }

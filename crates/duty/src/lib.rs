@@ -92,7 +92,7 @@ pub use input::{
     Answer, BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, HeadPayload,
     Input, JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
-pub use leader_shares::LeaderShare;
+pub use leader_shares::{Lead, LeaderShare};
 pub use notice::{DutyFault, DutyReport, Notice, SkipCause, Tally};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
 pub use partial::{Partial, PartialSet, Seat, Signed};

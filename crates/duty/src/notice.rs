@@ -13,7 +13,7 @@ use slashing::{Refusal, Watermark};
 use crate::beacon_nodes::{Condition, Exposure, Overview, Side};
 use crate::priority::CommonPriorities;
 use crate::{
-    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, InstanceId, LeaderShare, Reason,
+    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, InstanceId, Lead, Reason,
     TrustReason,
 };
 
@@ -79,8 +79,13 @@ pub enum Notice {
         /// The leader.
         leader: PeerIndex,
     },
-    /// A node has led a block in another's turn, and has led clearly more of the latest blocks than it had turns.
-    SkewedShare(LeaderShare),
+    /// A block is decided whose proposal this node has seen.
+    BlockLed {
+        /// The duty.
+        duty: Duty,
+        /// Who has led it, and whose turn it was.
+        lead: Lead,
+    },
     /// This node needs a value that votes have named, and no peer has sent it on request. The duty continues if it still arrives.
     ValueMissing {
         /// The duty.

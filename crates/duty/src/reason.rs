@@ -262,6 +262,11 @@ impl Reason {
         self.entry().0
     }
 
+    /// The reason with this code, if this release knows it.
+    pub fn with_code(code: &str) -> Option<Reason> {
+        Reason::ALL.into_iter().find(|reason| reason.code() == code)
+    }
+
     /// The step at which a duty stops for this reason.
     pub const fn step(self) -> Step {
         match self {

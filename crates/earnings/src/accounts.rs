@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use beacon::api::Validator;
 use beacon::client::{AttestationReward, AttestationRewards};
 use cluster::GroupKey;
+use diagnosis::rewards::EpochRewards;
 use duty::{Duty, DutyKind};
 use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
@@ -14,6 +15,7 @@ use super::causes::{
 };
 use super::figures::{PaidDuty, Proposal, Totals};
 use super::journal::{Seen, SeenDuty, ShortKey};
+use super::shared_losses::{SOURCE_SLOTS, own_loss};
 
 /// How many different losses of each kind an epoch keeps. They bound the size of the history in a bad year.
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
@@ -58,6 +60,17 @@ impl Payments {
         self.proposers.is_none() && (self.blocks.len() as u64) < spec.slots_per_epoch
     }
 
+    /// Its slots that have no block.
+    pub fn empty_slots(&self, spec: &Spec) -> impl Iterator<Item = Slot> {
+        let first = spec.first_slot(self.epoch).0;
+        (first..first + spec.slots_per_epoch).map(Slot).filter(|slot| !self.blocks.contains_key(slot))
+    }
+
+    /// Whether the slot is of this epoch, and has no block.
+    fn is_empty(&self, slot: Slot, spec: &Spec) -> bool {
+        spec.epoch_of(slot) == self.epoch && !self.blocks.contains_key(&slot)
+    }
+
     /// The slots in which one of these validators had to propose, and that have no block.
     pub fn missed_blocks(&self, ours: &Validators) -> Vec<(Slot, ValidatorIndex)> {
         let due = self.proposers.iter().flatten().map(|(slot, index)| (*slot, *index));
@@ -96,6 +109,7 @@ pub struct Accounts {
     pub(super) validators: BTreeMap<ValidatorIndex, (GroupKey, Totals)>,
     pub(super) proposals: Vec<Proposal>,
     pub(super) losses: Vec<Lost>,
+    pub(super) rewards: EpochRewards,
 }
 
 /// A [`Loss`](super::Loss) with operators by their positions in the current lock.
@@ -153,6 +167,11 @@ impl Accounts {
     /// Whether all that the cluster was paid, and each block that it missed, is known.
     pub fn is_complete(&self) -> bool {
         self.is_complete
+    }
+
+    /// What the attestations have earned, as the diagnosis judges it.
+    pub fn rewards(&self) -> EpochRewards {
+        EpochRewards { epoch: self.epoch, ..self.rewards }
     }
 
     /// Keeps the largest losses of this kind, and joins the others into the last one.
@@ -227,9 +246,25 @@ impl Clerk<'_> {
                 (true, true) => HEAD_MISSED,
             };
             let (slot, seen) = duties.get(&ShortKey::of(&GroupKey(validator.pubkey))).copied().unzip();
+            // A slashed validator has its own finding, and no repair ends its penalties.
+            if !validator.status.is_slashed() {
+                let empty_slots = slot.map_or(0, |slot| self.empty_slots_after(slot, spec));
+                let rewards = &mut self.accounts.rewards;
+                rewards.attestations += 1;
+                rewards.possible_gwei += totals.possible_gwei;
+                rewards.lost_gwei += own_loss(paid, &ideal, empty_slots);
+            }
+
             let slot = slot.unwrap_or(spec.first_slot(epoch));
             self.enter(Entry { duty: PaidDuty::Attestation, validator, slot, seen, symptom, totals });
         }
+    }
+
+    fn empty_slots_after(&self, slot: Slot, spec: &Spec) -> u64 {
+        let later = (1..=SOURCE_SLOTS).map(|distance| Slot(slot.0 + distance));
+        later
+            .take_while(|slot| self.seen.empty_slots.contains(slot) || self.payments.is_empty(*slot, spec))
+            .count() as u64
     }
 
     fn sync_messages(&mut self) {

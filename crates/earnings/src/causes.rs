@@ -30,9 +30,6 @@ pub fn reason_text(code: &str) -> &'static str {
         FEES_DIVERTED => "the block's fees went to another address",
         FEES_MISSING => "the block brought no transactions onto the chain",
         SEVERAL => "the smallest losses of an epoch with many different reasons",
-        _ => Reason::ALL
-            .iter()
-            .find(|reason| reason.code() == code)
-            .map_or("a reason of another release", |reason| reason.text()),
+        _ => Reason::with_code(code).map_or("a reason of another release", Reason::text),
     }
 }

@@ -49,7 +49,9 @@ impl Fee {
                 .to_owned();
         }
         let mut sentences = vec![self.finding()];
+        // This node's own block may have had the same false promise.
         if self.outcome.is_fault()
+            && !self.is_promise_broken()
             && let Some(gwei) = self.own_block_gwei
         {
             sentences.push(format!("This node's own block would have paid {} ETH.", short_eth(gwei)));

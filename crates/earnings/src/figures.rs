@@ -2,6 +2,8 @@
 //! are those of UTC.
 
 use cluster::GroupKey;
+use diagnosis::BlockSteps;
+use diagnosis::rewards::Earning;
 use serde::Serialize;
 
 /// What a running node shows of its history. It is made anew once an epoch.
@@ -25,6 +27,9 @@ pub struct Summary {
     pub days: Vec<Day>,
     /// The last 64 epochs, the oldest first.
     pub epochs: Vec<EpochEarnings>,
+    /// Whether the latest attestations earn enough.
+    #[serde(skip)]
+    pub earning: Earning,
     /// Each validator over the days of `month`, by index.
     pub validators: Vec<ValidatorEarnings>,
     /// The last 50 proposals, also missed ones, the newest first.
@@ -248,6 +253,9 @@ pub struct Proposal {
     pub is_execution_estimated: bool,
     /// Whether this node has verified `execution_gwei` on the chain.
     pub is_execution_verified: bool,
+    /// The block's way through this node, if the node has seen it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steps: Option<BlockSteps>,
 }
 
 /// The kinds of duties that the chain pays for.

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use diagnosis::BlockSteps;
+use diagnosis::rewards::JUDGED_EPOCHS;
 use eth::{Epoch, Root, Spec};
 use rusqlite::{
     Connection, ErrorCode, OpenFlags, OptionalExtension, Transaction, TransactionBehavior, params,
@@ -27,7 +29,13 @@ pub(super) const VERSION: i64 = 1;
 pub(super) const KEPT_DAYS: u32 = 366;
 
 /// The most rows of these tables. They hold a bad year on a large network. On a small one a cluster proposes more.
-const KEPT_ROWS: [(&str, i64); 3] = [("losses", 600_000), ("proposals", 50_000), ("fees", 50_000)];
+const KEPT_ROWS: [(&str, i64); 5] = [
+    ("losses", 600_000),
+    ("proposals", 50_000),
+    ("fees", 50_000),
+    ("block_steps", 10_000),
+    ("attestations", JUDGED_EPOCHS.cast_signed()),
+];
 
 /// In the table of days, the validator that stands for the whole cluster.
 pub(super) const CLUSTER: i64 = 0;
@@ -47,9 +55,11 @@ const TABLES: &str = "
     CREATE TABLE losses (epoch, number, slot, duty, count, validator, lost_gwei, reason, missing TEXT,
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
 
-/// Each [`Fee`] as JSON. Release 0.2.0 neither makes nor reads this table, so it leaves the version as it is.
-const FEES: &str =
-    "CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT)";
+/// Earlier releases neither make nor read these tables, so they leave the version as it is. [`Fee`] and [`BlockSteps`] are JSON.
+const LATER_TABLES: &str = "
+    CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
+    CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
+    CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);";
 
 /// Why the history cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -135,7 +145,7 @@ pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
 /// Makes an empty file a history.
 pub(super) fn create_tables(file: &Connection) -> rusqlite::Result<()> {
     file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
-    file.execute(FEES, [])?;
+    file.execute_batch(LATER_TABLES)?;
     file.pragma_update(None, "user_version", VERSION)
 }
 
@@ -180,7 +190,7 @@ impl HistoryFile {
                 create_tables(file)?;
                 file.execute("INSERT INTO chain VALUES (?, ?, ?, ?, NULL)", chain)?;
             }
-            file.execute(FEES, [])?;
+            file.execute_batch(LATER_TABLES)?;
             if file.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))? != "ok" {
                 return Err(FileError::Damaged);
             }
@@ -265,6 +275,19 @@ impl HistoryFile {
         })
     }
 
+    /// Stores the steps of a block. Those that an earlier process has seen stay, unless this one has taken part too.
+    pub fn store_steps(&self, steps: &BlockSteps) -> Result<(), FileError> {
+        let json = serde_json::to_string(steps).expect("numbers and texts are representable in JSON");
+        let row = params![signed(steps.slot), signed(steps.slot / self.calendar.slots_per_epoch), json];
+        let has_taken_part = steps.requested_ms.or(steps.decided_ms).is_some();
+        let on_conflict = if has_taken_part { "REPLACE" } else { "IGNORE" };
+        self.write(|file| {
+            Ok(file
+                .execute(&format!("INSERT OR {on_conflict} INTO block_steps VALUES (?, ?, ?)"), row)
+                .map(drop)?)
+        })
+    }
+
     /// Whether it is known what became of the fees of this block.
     pub fn has_fee(&self, slot: eth::Slot, block: Root) -> Result<bool, FileError> {
         let query = "SELECT 1 FROM fees WHERE slot = ? AND block = ? AND is_known";
@@ -325,6 +348,9 @@ impl HistoryFile {
         ])?;
         let row = params![epoch, accounts.is_complete, sum.earned_gwei, sum.possible_gwei];
         file.prepare_cached("INSERT INTO epochs VALUES (?, ?, ?, ?)")?.execute(row)?;
+        let rewards = accounts.rewards;
+        let row = params![epoch, rewards.attestations, rewards.possible_gwei, rewards.lost_gwei];
+        file.prepare_cached("INSERT OR REPLACE INTO attestations VALUES (?, ?, ?, ?)")?.execute(row)?;
 
         // Slots are counted from the first of the epoch, which takes fewer bytes.
         let offset = |slot: u64| {
@@ -381,7 +407,7 @@ impl HistoryFile {
         };
         let added: Vec<(i64, [i64; 12])> = serde_json::from_str(&added).map_err(|_| FileError::Damaged)?;
         add_to_day(file, self.calendar.day_of(epoch.0), &added, -1)?;
-        for table in ["open_epochs", "epochs", "proposals", "losses"] {
+        for table in ["open_epochs", "epochs", "proposals", "losses", "attestations"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch = ?"), [signed(epoch.0)])?;
         }
         Ok(())
@@ -393,7 +419,7 @@ impl HistoryFile {
         for table in ["days", "signatures"] {
             file.execute(&format!("DELETE FROM {table} WHERE day < ?"), [day.0])?;
         }
-        for table in ["open_epochs", "epochs", "proposals", "losses", "fees"] {
+        for table in ["open_epochs", "epochs", "proposals", "losses", "fees", "block_steps"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch < ?"), [epoch])?;
         }
         for (table, rows) in KEPT_ROWS {

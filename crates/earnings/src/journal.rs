@@ -29,6 +29,8 @@ pub struct Seen {
     pub(super) duties: BTreeMap<Duty, Arc<SeenDuty>>,
     /// The cluster's proposers, in the epochs for which a beacon node has told them.
     pub(super) proposers: BTreeMap<Epoch, BTreeMap<Slot, ValidatorIndex>>,
+    /// The slots without a block, in the epochs whose payments are known.
+    pub(super) empty_slots: BTreeSet<Slot>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -161,6 +163,13 @@ impl Journal {
         }
     }
 
+    /// Takes the slots of an epoch that have no block. Its attestations are paid an epoch later.
+    pub fn note_empty_slots(&self, epoch: Epoch, empty: impl Iterator<Item = Slot>, spec: &Spec) {
+        let known = &mut self.seen.lock().empty_slots;
+        known.retain(|slot| spec.epoch_of(*slot) != epoch && spec.epoch_of(*slot).0 + EPOCHS > epoch.0);
+        known.extend(empty);
+    }
+
     /// Replaces the connected peers.
     pub fn set_connected(&self, connected: &BTreeSet<PeerIndex>) {
         self.connected.lock().clone_from(connected);
@@ -174,6 +183,7 @@ impl Journal {
         Seen {
             duties: duties.map(|(duty, seen)| (*duty, Arc::clone(seen))).collect(),
             proposers: seen.proposers.clone(),
+            empty_slots: seen.empty_slots.clone(),
         }
     }
 

@@ -28,9 +28,11 @@ mod income;
 mod journal;
 mod latest;
 mod losses;
+mod observed;
 mod reader;
 mod received;
 mod rows;
+mod shared_losses;
 mod tables;
 #[cfg(test)]
 mod tests;

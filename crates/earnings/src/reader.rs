@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use cluster::GroupKey;
+use diagnosis::BlockSteps;
+use diagnosis::rewards::{Earning, EpochRewards, JUDGED_EPOCHS};
 use eth::PublicKeyBytes;
 use rusqlite::{Connection, Params, Row};
 
@@ -100,6 +102,7 @@ impl Reader {
             month: last(30),
             all: Period::of(&days),
             epochs: self.last_epochs()?,
+            earning: self.earning()?,
             validators: self.validators(today.back(29), today)?,
             proposals: self.proposals(&self.due, SHOWN_ROWS)?,
             losses: self.losses(&self.due, SHOWN_ROWS)?,
@@ -194,7 +197,65 @@ impl Reader {
     }
 
     fn proposals(&self, epochs: &Range<u64>, most: i64) -> Rows<Proposal> {
-        Ok(self.blocks(epochs, most)?.iter().map(Block::proposal).collect())
+        let mut proposals: Vec<Proposal> = self.blocks(epochs, most)?.iter().map(Block::proposal).collect();
+        for proposal in &mut proposals {
+            proposal.steps = self.steps("WHERE slot = ?", signed(proposal.slot))?.pop();
+        }
+        Ok(proposals)
+    }
+
+    /// The steps of the latest `most` blocks, the last one first.
+    pub fn latest_steps(&self, most: usize) -> Rows<BlockSteps> {
+        self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
+    }
+
+    /// The steps of all lost blocks, the last one first. Until a block's epoch is in the accounts, the node's own view counts.
+    pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
+        let booked = self.blocks(&self.due, i64::MAX)?;
+        let is_missed: BTreeMap<u64, bool> =
+            booked.iter().map(|it| (it.forecast.slot, it.forecast.is_missed)).collect();
+
+        let mut all = self.latest_steps(usize::MAX)?;
+        all.retain(|steps| is_missed.get(&steps.slot).copied().unwrap_or(steps.is_lost));
+        Ok(all)
+    }
+
+    /// An unreadable row is left out, so that it does not cost the whole history.
+    fn steps(&self, selection: &str, value: i64) -> Rows<BlockSteps> {
+        if !self.file.table_exists(None, "block_steps")? {
+            return Ok(Vec::new());
+        }
+
+        let rows = self.rows(&format!("SELECT steps FROM block_steps {selection}"), [value], |row| {
+            Ok(row.get::<_, String>(0).ok())
+        })?;
+        let mut all: Vec<BlockSteps> =
+            rows.iter().flatten().filter_map(|json| serde_json::from_str(json).ok()).collect();
+        for steps in &mut all {
+            for name in steps.signers.iter_mut().chain(&mut steps.leader) {
+                *name = harmless(name);
+            }
+        }
+        Ok(all)
+    }
+
+    fn earning(&self) -> Result<Earning, FileError> {
+        if !self.file.table_exists(None, "attestations")? {
+            return Ok(Earning::default());
+        }
+
+        let first = self.due.end.saturating_sub(JUDGED_EPOCHS);
+        let query =
+            "SELECT epoch, count, possible_gwei, lost_gwei FROM attestations WHERE epoch >= ? ORDER BY epoch";
+        let epochs = self.rows(query, [signed(first)], |row| {
+            Ok(EpochRewards {
+                epoch: eth::Epoch(number(row, 0)?),
+                attestations: row.get(1)?,
+                possible_gwei: row.get(2)?,
+                lost_gwei: row.get(3)?,
+            })
+        })?;
+        Ok(Earning::of(&epochs))
     }
 
     fn blocks(&self, epochs: &Range<u64>, most: i64) -> Rows<Block> {
@@ -221,6 +282,7 @@ impl Reader {
                 execution_gwei: row.get(5)?,
                 is_execution_estimated: row.get(6)?,
                 is_execution_verified: false,
+                steps: None,
             };
 
             // One unreadable check must not make the node set its whole history aside.

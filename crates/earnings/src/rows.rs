@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::{FileError, connect, create_tables};
 
-const TABLES: [&str; 11] = [
+const TABLES: [&str; 13] = [
     "chain",
     "validators",
     "operators",
@@ -23,6 +23,8 @@ const TABLES: [&str; 11] = [
     "proposals",
     "losses",
     "fees",
+    "block_steps",
+    "attestations",
 ];
 
 /// The longest line. An open epoch of 100,000 validators takes some megabytes.
@@ -72,8 +74,8 @@ impl From<Cell> for Value {
 pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError> {
     let file = connect(path)?;
     for table in TABLES {
-        // A history of release 0.2.0 has no table of fees.
-        if table == "fees" && !file.table_exists(None, table)? {
+        // The histories of earlier releases lack these tables.
+        if matches!(table, "fees" | "block_steps" | "attestations") && !file.table_exists(None, table)? {
             continue;
         }
         let mut query = file.prepare(&format!("SELECT * FROM {table}"))?;

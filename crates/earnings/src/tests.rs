@@ -462,7 +462,15 @@ fn bad_epoch(epoch: u64) -> Accounts {
     }
     let validators =
         (0..count).map(|index| (ValidatorIndex(2_000_000 + index), (key(index), totals(index)))).collect();
-    Accounts { epoch: Epoch(epoch), anchor: Root::ZERO, is_complete: true, validators, proposals, losses }
+    Accounts {
+        rewards: Default::default(),
+        epoch: Epoch(epoch),
+        anchor: Root::ZERO,
+        is_complete: true,
+        validators,
+        proposals,
+        losses,
+    }
 }
 
 #[test]

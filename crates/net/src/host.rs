@@ -246,6 +246,11 @@ impl Host {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
+    /// Sets the latest slot for which this node's missing signature is dismissed, for its peer information.
+    pub fn set_repaired_slot(&self, slot: Option<u64>) {
+        self.0.local_info.update(|info| info.repaired_slot = slot);
+    }
+
     /// Sets the hash of the lock to which this node waits to switch, for its peer information.
     pub fn set_next_lock(&self, hash: Option<[u8; 32]>) {
         self.0.local_info.update(|info| info.next_lock_hash = Some(hash.map(Vec::from).unwrap_or_default()));

@@ -11,9 +11,6 @@ use eth::{Address, Slot};
 /// For how many epochs a setting counts. Clients repeat their settings in each epoch, and may stop that at the fork.
 const SETTING_EPOCHS: u64 = 4;
 
-/// For how many epochs the last proposal counts, which is a day on mainnet. The next proposal may be weeks away.
-const PROPOSAL_EPOCHS: u64 = 225;
-
 /// The most builders whose requests are noted for one slot.
 const REQUESTS_MAX: usize = 64;
 
@@ -60,8 +57,6 @@ pub(crate) struct ClientEvidence {
     /// The proposals under Gloas that are not judged yet.
     proposers: BTreeMap<Slot, GroupKey>,
     signed: BTreeMap<Slot, Signed>,
-    /// The slot of the latest proposal that the client had to sign for, and what was wrong with it.
-    last_proposal: Option<(Slot, Vec<Gap>)>,
 }
 
 impl ClientEvidence {
@@ -100,13 +95,16 @@ impl ClientEvidence {
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Judges the proposals before `now`. What is missing counts only if the client `had_to_send` it to this process.
+    /// Judges the proposals before `now`, and returns the gaps of the latest one that shows anything.
+    ///
+    /// What is missing counts only if the client `had_to_send` it to this process.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,
         builders: &[Builder],
         had_to_send: impl Fn(Slot, &GroupKey) -> bool,
-    ) {
+    ) -> Option<(Slot, Vec<Gap>)> {
+        let mut latest = None;
         for (slot, key) in self.proposers.range(..now) {
             let signed = self.signed.remove(slot).unwrap_or_default();
             let mut gaps = differences(signed.preferences.iter());
@@ -115,10 +113,11 @@ impl ClientEvidence {
             } else if signed.preferences.is_none() {
                 continue;
             }
-            self.last_proposal = Some((*slot, gaps));
+            latest = Some((*slot, gaps));
         }
         self.proposers.retain(|slot, _| *slot >= now);
         self.signed.retain(|slot, _| *slot >= now);
+        latest
     }
 
     pub(crate) fn gaps(&self, now: Slot, slots_per_epoch: u64) -> Vec<Gap> {
@@ -126,12 +125,6 @@ impl ClientEvidence {
         let settings = self.differing.values().filter(|(slot, _)| is_within(SETTING_EPOCHS, *slot));
         let preferences = self.signed.values().filter_map(|signed| signed.preferences.as_ref());
         let mut gaps = differences(settings.map(|(_, comparison)| comparison).chain(preferences));
-        if let Some((slot, of_proposal)) = &self.last_proposal
-            && is_within(PROPOSAL_EPOCHS, *slot)
-        {
-            gaps.retain(|gap| !of_proposal.contains(gap));
-            gaps.extend_from_slice(of_proposal);
-        }
         if self.unreadable.values().any(|slot| is_within(SETTING_EPOCHS, *slot)) {
             gaps.push(Gap::ClientUnreadable);
         }
@@ -212,13 +205,13 @@ mod tests {
         let mut evidence = ClientEvidence::default();
         evidence.expect(Slot(0)..Slot(8), [(Slot(2), KEY)].into_iter());
         evidence.expect(Slot(0)..Slot(8), [1, 3, 5].map(|slot| (Slot(slot), KEY)).into_iter());
-        evidence.close_proposals(Slot(3), &builders, |slot, _| slot > Slot(1));
-        assert_gaps(&evidence, 3, &[]);
-        evidence.close_proposals(Slot(4), &builders, |_, _| true);
-        assert_gaps(&evidence, 4, &["no proposer preferences", "no request to relay"]);
+        assert_eq!(evidence.close_proposals(Slot(3), &builders, |slot, _| slot > Slot(1)), None);
+        let omitted =
+            vec![Gap::ClientSignsNoPreferences, Gap::ClientSignsNoRequests(vec!["relay".to_owned()])];
+        assert_eq!(evidence.close_proposals(Slot(4), &builders, |_, _| true), Some((Slot(3), omitted)));
         evidence.note_preferences(Slot(5), sent(RIGHT));
         evidence.note_builder_request(Slot(5), b"relay");
-        evidence.close_proposals(Slot(6), &builders, |_, _| true);
+        assert_eq!(evidence.close_proposals(Slot(6), &builders, |_, _| true), Some((Slot(5), Vec::new())));
         assert_gaps(&evidence, 6, &[]);
         evidence.note_preferences(Slot(9), sent(Setting { gas_limit: Some(60), ..RIGHT }));
         assert_gaps(&evidence, 6, &["gas limit 60"]);

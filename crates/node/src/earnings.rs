@@ -1,5 +1,6 @@
 //! Collects what the validators earn, epoch by epoch, into the history beside the ledger. Nothing that fails here stops the node.
 
+mod block_log;
 mod execution;
 mod fee_check;
 mod inquiry;
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use beacon::client::RewardSource;
+use block_log::BlockLog;
 use earnings::{
     Accounts, FileError, HistoryFile, Payments, Progress, Reader, Summary, Validators, attesters,
 };
@@ -111,6 +113,11 @@ impl Collector {
         let file = self.file.clone();
         let names = Arc::clone(&self.names);
         FeeCheck { chain, file, names, execution_node: execution_node.map(https::execution::Rpc) }
+    }
+
+    /// What stores the steps of the same validators' blocks.
+    pub(crate) fn block_log(&self) -> BlockLog {
+        BlockLog { chain: self.chain.clone(), file: self.file.clone(), names: Arc::clone(&self.names) }
     }
 
     pub(crate) fn history_path(&self) -> std::path::PathBuf {
@@ -243,6 +250,7 @@ impl Collector {
         let (is_complete, untold) =
             match inquiry.complete(&mut payments, validators, &mut self.committee).await {
                 Ok(refusal) => {
+                    journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
                     let operators = (self.names)().len();
                     let accounts =
                         Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);

@@ -10,11 +10,14 @@ mod trust;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use diagnosis::gloas::{Gap, first_epoch};
+use custody::Signer as _;
+use diagnosis::attempts::{Party, Work};
+use diagnosis::gloas::{Gap, Grade, first_epoch};
 use diagnosis::observations::GloasTest;
 use futures::future::join_all;
-use setup::gloas::{BuilderKeys, test_beacon_node, test_execution_client, test_signer};
+use setup::gloas::{BuilderKeys, gap_of_signer, test_beacon_node, test_execution_client, test_signer};
 use signer::RemoteSigner;
 use url::Url;
 
@@ -47,8 +50,9 @@ pub(crate) async fn watch(
     let execution_client =
         || async { test_execution_client(execution_node.as_ref(), &list(), &config.spec).await };
     let payments = async {
-        let stored = builders::stored_fees(history.await).await;
-        tokio::join!(builders::watch_wins(&chain, stored.clone()), trust::watch(&chain, stored));
+        let history = history.await;
+        let stored = builders::stored_fees(history.clone(), u32::MAX).await;
+        tokio::join!(builders::watch_wins(&chain, history), trust::watch(&chain, stored));
     };
     tokio::join!(
         join_all(beacon_nodes),
@@ -62,8 +66,44 @@ pub(crate) async fn watch(
 
 /// Tests the remote signer at this position. Never returns.
 pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Arc<RemoteSigner>) {
-    let test = || test_signer(&signer, &chain.config.spec);
-    repeat(&chain, GloasTest::RemoteSigner(position), || signer.has_refused_gloas(), test).await;
+    let status = &chain.config.status;
+    let party = Party::Signer(signer.name());
+    let has_failed_test = AtomicBool::new(false);
+    let test = || async {
+        let gap = test_signer(&signer, &chain.config.spec).await;
+        if gap.as_ref().is_some_and(|gap| gap.grade() == Grade::Unmet) {
+            has_failed_test.store(true, Ordering::Relaxed);
+        }
+        // A signer that passes after a failure has been updated, so its earlier refusals are void.
+        if gap.is_none() && has_failed_test.swap(false, Ordering::Relaxed) {
+            status.update(|state| {
+                state.attempts.dismiss(|it| it.party == party && matches!(it.work, Work::Message(_)))
+            });
+        }
+        gap
+    };
+
+    let has_refused = || status.read(|state| state.attempts.failures().any(|it| it.party == party));
+    tokio::join!(
+        repeat(&chain, GloasTest::RemoteSigner(position), has_refused, test),
+        note_real_answers(&chain, &signer)
+    );
+}
+
+/// A signer may pass the test, and still refuse a real message. Never returns.
+async fn note_real_answers(chain: &ChainClient, signer: &RemoteSigner) {
+    loop {
+        let slot = chain.quiet_moment().await;
+        for (kind, support) in signer.take_gloas_answers() {
+            let gaps = Vec::from_iter(gap_of_signer(&signer.name(), support));
+            chain.config.status.note_gloas_attempt(
+                Party::Signer(signer.name()),
+                Work::Message(kind.to_owned()),
+                slot,
+                gaps,
+            );
+        }
+    }
 }
 
 async fn watch_beacon_node(chain: &ChainClient, position: usize) {

@@ -1,20 +1,22 @@
 //! What the node's parts share with each other and with monitoring. The crate `diagnosis` draws the conclusions.
 
+pub(crate) mod attempts;
 pub(crate) mod watch;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use beacon::api::{Validator, ValidatorStatus};
 use cluster::GroupKey;
 use diagnosis::Observations;
-use diagnosis::facts::{EpochRewards, FeeLoss, LostFee};
+use diagnosis::attempts::{Fault, Party, Work};
 use diagnosis::gloas::{Gap, Grade};
 use diagnosis::history::ChainValidator;
 use diagnosis::observations::{GloasTest, OwnSigners};
 use diagnosis::risk::{Lapse, Risk};
 use duty::Time;
-use earnings::{Fee, FeeOutcome, Journal, Latest, Summary};
-use eth::{Epoch, Slot};
+use earnings::{Fee, Journal, Latest, Summary};
+use eth::Slot;
 use parking_lot::Mutex;
 use signer::Assignment;
 
@@ -59,16 +61,14 @@ impl Status {
     /// Replaces the result of a test for Gloas, and logs the gaps that are new.
     pub(crate) fn note_gloas_gaps(&self, test: GloasTest, gaps: &[Gap]) {
         let former = self.update(|state| state.gloas.replace(test, gaps));
-        for gap in gaps.iter().filter(|gap| !former.contains(gap)) {
-            let party = gap.party().name();
-            let why = gap.text();
-            match gap.grade() {
-                Grade::Unmet => tracing::warn!(topic = "app", party, why, "a party is not ready for Gloas"),
-                Grade::Unknown => {
-                    tracing::warn!(topic = "app", party, why, "a party cannot be tested for Gloas")
-                }
-            }
-        }
+        log_new_gaps(gaps, &former);
+    }
+
+    /// Takes the gaps that a real duty has shown.
+    pub(crate) fn note_gloas_attempt(&self, party: Party, work: Work, slot: Slot, gaps: Vec<Gap>) {
+        log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
+        let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };
+        self.update(|state| state.attempts.note(party, work, slot, fault));
     }
 
     pub(crate) fn set_signers(&self, assignment: Arc<Assignment>) {
@@ -87,21 +87,13 @@ impl Status {
     }
 
     pub(crate) fn set_earnings(&self, summary: Summary) {
-        let known = summary.epochs.iter().filter(|epoch| !epoch.is_gap);
-        let rewards = known.map(|epoch| EpochRewards {
-            epoch: Epoch(epoch.epoch),
-            earned_gwei: epoch.earned_gwei,
-            possible_gwei: epoch.possible_gwei,
-        });
-        self.update(|state| state.rewards = rewards.collect());
+        self.update(|state| summary.report_to(state));
         self.earnings.set_summary(summary);
     }
 
-    /// Adds the check of a block's fees. A later block that pays proves nothing about the builder or the leader of one that has not.
     pub(crate) fn add_fee(&self, fee: Fee) {
+        self.update(|state| fee.report_to(state));
         self.earnings.add_fee(fee);
-        let latest = self.earnings.fees().iter().filter_map(lost_fee).max_by_key(|lost| lost.slot);
-        self.update(|state| state.lost_fee = latest);
     }
 }
 
@@ -118,15 +110,17 @@ fn chain_validator(validator: &Validator) -> ChainValidator {
     }
 }
 
-fn lost_fee(fee: &Fee) -> Option<LostFee> {
-    let loss = match fee.outcome {
-        FeeOutcome::Paid | FeeOutcome::Unknown => return None,
-        _ if fee.is_promise_broken() => FeeLoss::BrokenPromise(fee.builder.clone().unwrap_or_default()),
-        FeeOutcome::Diverted => FeeLoss::Diverted,
-        FeeOutcome::Underpaid => FeeLoss::Underpaid,
-        FeeOutcome::Missing => FeeLoss::Missing,
-    };
-    Some(LostFee { slot: Slot(fee.slot), loss, leader: fee.leader.clone() })
+fn log_new_gaps(gaps: &[Gap], former: &[Gap]) {
+    for gap in gaps.iter().filter(|gap| !former.contains(gap)) {
+        let party = gap.party().name();
+        let why = gap.text();
+        match gap.grade() {
+            Grade::Unmet => tracing::warn!(topic = "app", party, why, "a party is not ready for Gloas"),
+            Grade::Unknown => {
+                tracing::warn!(topic = "app", party, why, "a party cannot be tested for Gloas")
+            }
+        }
+    }
 }
 
 struct AssignedSigners(Arc<Assignment>);
@@ -143,10 +137,21 @@ impl OwnSigners for AssignedSigners {
     fn validator_count(&self) -> usize {
         self.0.validator_count()
     }
+
+    fn includes(&self, name: &str) -> bool {
+        self.0.includes(name)
+    }
+
+    fn depends_on(&self, names: &BTreeSet<String>) -> bool {
+        self.0.depends_on(names)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::attempts::FeeLoss;
+    use earnings::FeeOutcome;
+
     use super::*;
 
     #[test]
@@ -155,7 +160,7 @@ mod tests {
         for (slot, outcome) in [(8, FeeOutcome::Missing), (7, FeeOutcome::Diverted), (9, FeeOutcome::Paid)] {
             status.add_fee(Fee { slot, outcome, ..Fee::default() });
         }
-        let expected = LostFee { slot: Slot(8), loss: FeeLoss::Missing, leader: None };
-        assert_eq!(status.read(|state| state.lost_fee.clone()), Some(expected));
+        let failure = status.read(|state| state.attempts.failures().next().cloned()).expect("a failure");
+        assert_eq!((failure.slot, failure.fault), (Slot(8), Some(Fault::Fees(FeeLoss::Missing))));
     }
 }

@@ -281,6 +281,9 @@ pub(crate) struct StatusOf {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
+    /// Dismiss the failures that the node remembers of this slot, once their cause is settled
+    #[arg(long, value_name = "SLOT", conflicts_with = "json")]
+    pub(crate) dismiss: Option<u64>,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

@@ -22,11 +22,15 @@ const FIRST_BLOCK_SLOTS: u64 = 2;
 
 /// Tests whether a remote signer knows all messages of a scheduled Gloas.
 pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
-    let name = signer.name();
-    let answer = match signer.test_gloas(spec, first_epoch(spec)?).await {
+    gap_of_signer(&signer.name(), signer.test_gloas(spec, first_epoch(spec)?).await)
+}
+
+/// What the signer with this name lacks.
+pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
+    let answer = match support {
         GloasSupport::Complete => return None,
         GloasSupport::Lacks(kinds) => {
-            return Some(Gap::SignerRefuses(name.to_string(), Vec::from_iter(kinds)));
+            return Some(Gap::SignerRefuses(name.to_string(), kinds.into_iter().map(String::from).collect()));
         }
         GloasSupport::LimitsSize => return Some(Gap::SignerLimitsSize(name.to_string())),
         GloasSupport::Unknown { status } => status.map_or(TestAnswer::Nothing, TestAnswer::Status),
@@ -50,7 +54,7 @@ pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> 
     let tested = client.test_gloas_routes(position).await;
     let missing = Vec::from_iter(client.missing_gloas_routes(position));
     if !missing.is_empty() {
-        return Some(Gap::BeaconNodeLacksRoutes(name, missing));
+        return Some(Gap::BeaconNodeLacksRoutes(name, missing.into_iter().map(String::from).collect()));
     }
     match tested {
         Ok(true) => None,

@@ -50,6 +50,19 @@ impl Assignment {
         self.holders.read().contains_key(key)
     }
 
+    /// Whether a signer has this name.
+    pub fn includes(&self, name: &str) -> bool {
+        self.names.iter().any(|known| known == name)
+    }
+
+    /// Whether only the signers with these names have some validator's key share.
+    pub fn depends_on(&self, names: &BTreeSet<String>) -> bool {
+        self.holders
+            .read()
+            .values()
+            .any(|holders| holders.iter().all(|position| names.contains(&self.names[*position])))
+    }
+
     /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
     pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().get(key) {

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use change::switch::own_turn;
 use cluster::funding::{NodeState, Observation};
 use cluster::{Lock, OperatorName};
-use diagnosis::status::{NodeStatus, Peer};
+use diagnosis::status::{self, NodeStatus, Peer};
 use eth::{Epoch, Slot};
 use futures::future::join_all;
 use qbft::PeerIndex;
@@ -22,6 +22,8 @@ pub struct ClusterView {
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
+    /// The node's diagnosis of each of them. The first release has none.
+    diagnosed: Vec<status::NodeState>,
 }
 
 /// What the beacon nodes have reported.
@@ -41,6 +43,7 @@ impl ClusterView {
             slot_ms: NonZeroU64::new(status.slot_ms)?,
             slots_per_epoch: NonZeroU64::new(status.slots_per_epoch),
             peers: status.peers,
+            diagnosed: status.verdict.nodes.iter().map(|node| node.state).collect(),
         })
     }
 
@@ -51,15 +54,22 @@ impl ClusterView {
 
     /// The state of each operator's node with regard to this lock.
     pub fn nodes(&self, lock: &Lock) -> Vec<NodeState> {
-        let state = |peer: &Peer| match (peer.lock_hash, peer.is_able) {
+        let state = |(position, peer): (usize, &Peer)| match (peer.lock_hash, peer.is_able) {
             _ if !peer.is_me && !peer.is_connected => NodeState::Absent,
             (None, _) => NodeState::Absent,
             (Some(hash), _) if hash != lock.lock_hash => NodeState::OtherLock,
+            _ if self.has_failed(position) => NodeState::Unable,
             (_, None) => NodeState::Untold,
             (_, Some(false)) => NodeState::Unable,
             (_, Some(true)) => NodeState::Able,
         };
-        self.peers.iter().map(state).collect()
+        self.peers.iter().enumerate().map(state).collect()
+    }
+
+    /// A node's own report may be a minute old, and Charon sends none.
+    fn has_failed(&self, position: usize) -> bool {
+        use status::NodeState::{BeaconNodeFailing, NotSigning, Silent, Unable};
+        matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
     /// The operators whose nodes still wait for their turns to take the lock of the node that was asked, and the Unix time of the last

@@ -24,6 +24,7 @@
     reason = "an I/O crate uses the clock and threads"
 )]
 
+pub mod attempts;
 pub mod backups;
 pub mod brake;
 pub mod builder_requests;

@@ -177,6 +177,12 @@ table! {
     /// What the node has told its operator in alerts.
     pub ALERTS = "alerts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
+    /// The result of each party's latest attempt at each kind of work. No duty depends on it.
+    pub ATTEMPTS = "attempts.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
+    /// The slots whose failures the operator has dismissed.
+    pub DISMISSED = "dismissed-failures.json":
+        place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Read;
     /// The history of what the validators have earned. No duty depends on it.
     pub EARNINGS = "earnings.sqlite":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;

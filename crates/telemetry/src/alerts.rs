@@ -8,6 +8,7 @@
 //! The node only lends its status. Each receiver has a task of its own, so a slow one delays neither a duty nor another receiver.
 
 mod delivery;
+mod dry_run;
 #[cfg(test)]
 mod loss_tests;
 mod message;
@@ -33,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 use url::Url;
 
 use self::delivery::Outbox;
+pub use self::dry_run::DryRun;
 use self::message::{Alert, Message, State};
 pub use self::receiver::{Receiver, shown_webhook};
 use self::scheduler::{AlertScheduler, Memory};

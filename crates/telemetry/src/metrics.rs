@@ -278,6 +278,11 @@ impl Metrics {
         self.readyz.set(code);
     }
 
+    /// Counts a block by which its leader has clearly more blocks than turns.
+    pub fn skewed_share(&self, leader: qbft::PeerIndex) {
+        self.consensus.count_skewed_share(leader);
+    }
+
     /// Whether slashable signatures are withheld.
     pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
@@ -333,13 +338,13 @@ impl Metrics {
             | Notice::Undecided(_)
             | Notice::Decided { .. }
             | Notice::ValueRefused { .. }
-            | Notice::SkewedShare(_)
             | Notice::ValueMissing { .. }
             | Notice::Protocol(_) => self.consensus.count(notice, now, spec),
             // Not a refusal: the beacon node may verify the block within the round.
             Notice::BlockOptimistic { .. }
             | Notice::OwnValueOptimistic { .. }
             | Notice::BlockChosen { .. }
+            | Notice::BlockLed { .. }
             | Notice::BlockCopied { .. }
             | Notice::DoppelgangerFound { .. }
             | Notice::DoppelgangerCheckEnded(_) => {}

@@ -9,7 +9,7 @@ use cluster::words::count;
 use diagnosis::Observations;
 use diagnosis::observations::BeaconNode;
 use diagnosis::protocol::{self, leader_of};
-use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, LeaderShare, Notice, Reason, SkipCause, Step};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause, Step};
 use parking_lot::Mutex;
 pub use preferences::without_preferences;
 use qbft::{PeerIndex, Round};
@@ -139,11 +139,7 @@ pub fn log(
                 tracing::info!(topic = "qbft", %duty, ?peers, "a value that was requested from peers has not arrived");
             }
         }
-        Notice::SkewedShare(LeaderShare { leader, led, turns, blocks }) => tracing::warn!(
-            topic = "qbft", peer = %peer_name(*leader), led, turns, blocks,
-            "one node leads more blocks than it has turns, and so chooses their builders. The beacon nodes of the leaders before it may be \
-             slow, or it keeps its votes from them: compare the operators' settings for builders, and the logs of skipped rounds"
-        ),
+        Notice::BlockLed { .. } => {}
         Notice::BlockCopied { duty, to } => tracing::info!(
             topic = "bcast", %duty, peer = %peer_name(*to),
             "peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the beacon \
@@ -356,14 +352,6 @@ mod tests {
         assert_eq!([up, BeaconNode::Down].map(|beacon| lines(beacon, Reason::PublicationFailed)), [1, 0]);
         assert_eq!(lines(BeaconNode::Down, Reason::LedgerRefused), 1, "that is another cause");
         assert_eq!(lines(up, Reason::ValidatorSlashed), 0);
-    }
-
-    #[test]
-    fn a_skewed_share_of_blocks_is_a_warning_that_names_the_node() {
-        let share = LeaderShare { leader: PeerIndex(2), led: 7, turns: 3, blocks: 12 };
-        let line = logged(&ClusterProtocol::default(), &[Notice::SkewedShare(share)]).concat();
-        assert!(line.starts_with("WARN one node leads more blocks than it has turns"), "{line}");
-        assert!(line.ends_with("peer=node-2 led=7 turns=3 blocks=12"), "{line}");
     }
 
     #[test]

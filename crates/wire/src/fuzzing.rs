@@ -54,6 +54,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         next_lock_hash: Some(vec![9; 32]),
         last_fork_epoch: Some(411_392),
         gloas_gaps: 0,
+        repaired_slot: None,
         sole_relays: Vec::new(),
         release: "0.2.0".to_owned(),
     };

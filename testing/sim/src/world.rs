@@ -258,6 +258,7 @@ impl World {
             genesis_fork_version: Version([0, 0, 0, 1]),
         };
         let mut spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
+        spec.slots_per_epoch = settings.slots_per_epoch;
         if let Some(epoch) = settings.gloas_from {
             let gloas = spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas);
             gloas.expect("it is a known fork").epoch = Epoch(epoch);

@@ -1,45 +1,25 @@
 //! What the chain's accounts show.
 
-use eth::{Epoch, Slot};
+use eth::Slot;
 
-/// What the chain has paid the validators for one epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EpochRewards {
-    /// The epoch.
-    pub epoch: Epoch,
-    /// The rewards less the penalties.
-    pub earned_gwei: i64,
-    /// The rewards without any loss.
-    pub possible_gwei: i64,
-}
+use crate::attempts::Miss;
 
-/// A block that has not paid the fee recipient in full.
+/// A slot in which one of the validators had to propose.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LostFee {
-    /// Its slot.
+pub struct BookedBlock {
+    /// The slot.
     pub slot: Slot,
-    /// How the fees were lost.
-    pub loss: FeeLoss,
-    /// The operator that has chosen the block, if this node has seen that.
-    pub leader: Option<String>,
+    /// `None` if the chain has the block.
+    pub miss: Option<Miss>,
 }
 
-/// How a block's fees were lost.
+/// A broken promise of a builder that the cluster still trusts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FeeLoss {
-    /// They have gone to another address.
-    Diverted,
-    /// The block has paid much less than this node's own would have.
-    Underpaid,
-    /// The block has no transactions, or the chain has gone on without its payload.
-    Missing,
-    /// The builder with this name has paid less than it promised.
-    BrokenPromise(String),
-    /// The same, by a builder that the cluster still trusts.
-    BrokenTrust {
-        /// The builder's name.
-        builder: String,
-        /// The command that ends that trust.
-        command: String,
-    },
+pub struct BrokenTrust {
+    /// The slot of its block.
+    pub slot: Slot,
+    /// The builder's name.
+    pub builder: String,
+    /// The command that ends that trust.
+    pub command: String,
 }

@@ -9,6 +9,7 @@ use crate::beacon_nodes as words;
 use crate::facts::{Facts, ForkDissent};
 use crate::risk::Lapse;
 use crate::status::{Finding, Level, Subject};
+use crate::step::Step;
 
 /// How much of a beacon node's answer a finding quotes.
 const ANSWER_CHARS: usize = 200;
@@ -25,24 +26,20 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let consequence = "Attesting on the wrong side can cost a large part of the stake.";
-    let with_step = |step: &str| {
+    let with_step = |step: Step| {
         Finding::new(Subject::Split, Level::Wrong, "The beacon nodes have split", consequence, step)
     };
     // A beacon node that has stalled looks like one that refuses an invalid block, and only its log tells them apart.
     let (lagging, step) = if let Some((name, _)) =
         facts.beacon_nodes.iter().find(|(_, condition)| *condition == Condition::Behind)
     {
-        (
-            name.clone(),
-            "Find out from the logs of that beacon node and its execution client why it imports no block"
-                .to_owned(),
-        )
+        (name.clone(), Step::CatchUpInSplit)
     } else if let Some(operators) = facts.operators(|node| node.beacon_node == Some(Condition::Behind)) {
-        (format!("that of {operators}"), format!("Ask {operators} to run `phalanx status`"))
+        (format!("that of {operators}"), Step::AskForStatusInSplit(operators))
     } else {
-        return Some(with_step(words::SPLIT_ADVICE));
+        return Some(with_step(Step::SettleSplit));
     };
-    let finding = with_step(&format!("{step}. {}", words::SPLIT_ADVICE));
+    let finding = with_step(step);
     Some(finding.because(&format!("The beacon nodes have split, and {lagging} is behind the chain")))
 }
 
@@ -53,7 +50,7 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let title = "No beacon node of the cluster gets new blocks";
-    let step = "Compare with a block explorer. If the chain goes on, check the beacon node's execution client and its peers.";
+    let step = Step::CompareWithExplorer;
     let finding =
         Finding::new(Subject::Stall, Level::Poor, title, "The attestations earn little or nothing.", step);
     Some(finding.because(&format!(
@@ -62,11 +59,23 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
     )))
 }
 
+/// Without events the node only polls for blocks, and that lapse has its own finding.
+pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
+    let lacks_events = facts.lapses.keys().any(|lapse| matches!(lapse, Lapse::Events(_)));
+    if !facts.are_heads_late || lacks_events || !facts.readiness.is_ready() || facts.active == 0 {
+        return None;
+    }
+
+    let title = "Blocks keep reaching this node's beacon nodes late, after the attestations are due";
+    let consequence = "An attestation for the block before loses a quarter of its reward.";
+    Some(Finding::new(Subject::LateHeads, Level::Poor, title, consequence, Step::SpeedUpHeads))
+}
+
 pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.lacks_second_client)?;
     let title = format!("The two-client rule of {operators} finds no second client");
     let consequence = "A node with that rule votes for no attestation.";
-    let step = "Add a beacon node with other clients to the cluster, or have --two-client-rule removed.";
+    let step = Step::SettleTwoClientRule;
     Some(Finding::new(Subject::TwoClientRule, Level::Poor, &title, consequence, step))
 }
 
@@ -95,7 +104,7 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     }
     let consequence =
         "Attestations earn nothing meanwhile, and a stop of the cluster costs more with every epoch.";
-    let step = "Keep all nodes running, and put off restarts and changes until the chain finalizes. See docs/operate/chain-trouble.md.";
+    let step = Step::AwaitFinality;
     let finding =
         Finding::new(Subject::Finality, Level::Poor, "The chain does not finalize", consequence, step);
     Some(finding.because(&format!(
@@ -131,7 +140,7 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
                 )
             }
         };
-        Some(Finding::new(Subject::Lapse(*lapse), Level::Poor, &title, consequence, &step))
+        Some(Finding::new(Subject::Lapse(*lapse), Level::Poor, &title, consequence, step))
     })
 }
 

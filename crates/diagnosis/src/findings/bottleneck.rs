@@ -23,7 +23,7 @@ pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let step = format!(
         "{who} forward the port for peers in the router. One more relay in everybody's --p2p-relays helps too."
     );
-    Some(Finding::new(key, Level::Poor, &title, "One failure can stop the cluster.", &step))
+    Some(Finding::new(key, Level::Poor, &title, "One failure can stop the cluster.", step))
 }
 
 /// Whether the other nodes would be enough without this one, but could not reach each other.

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use cluster::utc_time;
 
+use crate::attempts::Fault;
 use crate::facts::Facts;
-use crate::gloas::{ForkReadiness, Gap, GapKinds, Grade, Party, announcement_missed, builders_unlisted};
+use crate::gloas::{ForkReadiness, GapKinds, Grade, Party, announcement_missed, builders_unlisted};
 use crate::status::{Finding, Level, Subject};
+use crate::step::Step;
 use crate::words::Advice;
 
 /// One finding for each cause, from the day on which the fork is announced or scheduled.
@@ -15,7 +17,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         let title = format!("The beacon node lacks the Gloas fork of {}", utc_time(announced));
         let Advice { cause, step } = announcement_missed();
         let consequence = "This node does no duty from the fork on.";
-        return vec![Finding::new(Subject::Gloas, Level::Poor, &title, consequence, &step).because(&cause)];
+        return vec![Finding::new(Subject::Gloas, Level::Poor, &title, consequence, step).because(&cause)];
     }
 
     let Some(begins) = facts.gloas_begins else { return Vec::new() };
@@ -26,9 +28,22 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     };
     let consequence = "Under Gloas that can cost blocks or their fees.";
     let finding = |advice: &Advice| {
-        Finding::new(Subject::Gloas, Level::Poor, &title, consequence, &advice.step).because(&advice.cause)
+        Finding::new(Subject::Gloas, Level::Poor, &title, consequence, advice.step.clone())
+            .because(&advice.cause)
     };
-    causes(facts).iter().map(finding).collect()
+    let mut findings = Vec::new();
+    for gap in &facts.gloas_gaps {
+        let failure = facts
+            .failures
+            .iter()
+            .find(|failure| matches!(&failure.fault, Fault::Gloas(gaps) if gaps.contains(gap)));
+        findings.push(match failure {
+            Some(failure) => finding(&gap.advice()).remembered_from(failure.slot),
+            None => finding(&gap.advice()),
+        });
+    }
+    findings.extend(gaps_of_peers(facts).iter().chain(&causes_in_cluster(facts)).map(finding));
+    findings
 }
 
 /// The worst of what this node's tests and its peers' reports show.
@@ -55,13 +70,6 @@ pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
     worst
 }
 
-fn causes(facts: &Facts) -> Vec<Advice> {
-    let mut causes: Vec<Advice> = facts.gloas_gaps.iter().map(Gap::advice).collect();
-    causes.extend(gaps_of_peers(facts));
-    causes.extend(causes_in_cluster(facts));
-    causes
-}
-
 /// What the operators have to settle together.
 fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     let mut causes = Vec::new();
@@ -77,7 +85,7 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     if let Some(operators) = facts.operators(|node| node.has_other_builders && node.is_connected) {
         causes.push(Advice::new(
             format!("the builders of {operators} differ from this node's, and a builder is asked only if a threshold of nodes name it"),
-            "upgrade all nodes, and move any --builder-urls into one list with `phalanx suggest builders`",
+            Step::suggest_builders("upgrade all nodes, and move any --builder-urls into one list with `phalanx suggest builders`"),
         ));
     }
     if let Some(operators) = facts.operators(|node| node.runs_charon) {

@@ -19,7 +19,7 @@ pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     let title = "A slashing has stopped this node's attestations and blocks";
     let advice = explain(facts);
     let consequence = "That costs a little, and protects the other validators' stake.";
-    Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, &advice.step).because(&advice.cause))
+    Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 
 /// A slashing that the operator has acknowledged is only a fact among the stages.
@@ -43,13 +43,7 @@ pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
         Urgency::Alarm => Level::Wrong,
     };
     let title = capitalized(&notice.advice.cause);
-    Some(Finding::new(
-        Subject::SharesEnd,
-        level,
-        &title,
-        "This node then signs nothing.",
-        &notice.advice.step,
-    ))
+    Some(Finding::new(Subject::SharesEnd, level, &title, "This node then signs nothing.", notice.advice.step))
 }
 
 /// If more peers differ than may fail, the outdated lock may well be this node's.
@@ -74,7 +68,7 @@ pub(super) fn not_ready(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     }
     let advice = explain(facts);
     Some(
-        Finding::new(Subject::NotReady, Level::Wrong, "Not ready", OUT_OF_CLUSTER, &advice.step)
+        Finding::new(Subject::NotReady, Level::Wrong, "Not ready", OUT_OF_CLUSTER, advice.step)
             .because(&advice.cause),
     )
 }

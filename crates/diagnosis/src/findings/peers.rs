@@ -2,9 +2,11 @@
 
 use super::beacon_nodes::{two_client_rule, unhealthy};
 use super::own_node::not_ready;
+use super::risks::unusable_signer;
 use crate::facts::Facts;
 use crate::nodes::{Nodes, in_words};
-use crate::status::{Finding, Level, NodeState, Subject};
+use crate::status::{ChangeKind, Finding, Level, NodeState, Subject};
+use crate::step::Step;
 use crate::words::sentence;
 
 pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
@@ -24,18 +26,18 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     };
     let own = own_failure(facts, nodes);
     let step = if let Some(moved) = facts.ways.moved {
-        moved.remedy(facts.me)
+        moved.remedy(facts.me).into()
     } else if let Some(own) = &own {
-        own.step.clone()
+        own.action.clone()
     } else if is_alone {
-        "Check this node's network first, and then call the other operators.".to_owned()
+        Step::CheckOwnNetwork
     } else {
-        "Call the operators of the failed nodes now. Never start a second copy of a node.".to_owned()
+        Step::CallOperators
     };
     let causes: Vec<String> =
         own.into_iter().chain(failed(facts, nodes)).map(|finding| finding.cause).collect();
     // The failed nodes have findings and alerts of their own, so the remedy does not repeat them.
-    let finding = Finding::new(Subject::Standstill, Level::Wrong, title, consequence, &step);
+    let finding = Finding::new(Subject::Standstill, Level::Wrong, title, consequence, step);
     Some(Finding { cause: sentence(&causes.join(" ")), ..finding })
 }
 
@@ -43,7 +45,7 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     match nodes.all[facts.me].state {
         NodeState::Unable | NodeState::BeaconNodeFailing => {
-            not_ready(facts, nodes).or_else(|| unhealthy(facts).next())
+            not_ready(facts, nodes).or_else(|| unhealthy(facts).next()).or_else(|| unusable_signer(facts))
         }
         _ if facts.nodes[facts.me].lacks_second_client => two_client_rule(facts),
         _ => None,
@@ -66,23 +68,20 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
         let step = match node.state {
             NodeState::Able | NodeState::Starting | NodeState::Unknown => continue,
             NodeState::Disconnected if facts.changes.iter().any(|change| change.restarts_nodes) => {
-                format!(
+                Step::from(format!(
                     "Wait a minute, since each node restarts for the change. Then ask {operator} to check that its node runs."
-                )
+                ))
             }
-            NodeState::Disconnected | NodeState::Silent => {
-                format!("Ask {operator} to check that its node runs and has a network.")
-            }
-            NodeState::OtherLock => format!(
-                "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
+            NodeState::Disconnected | NodeState::Silent => Step::AskToStart(operator.clone()),
+            NodeState::OtherLock => Step::Suggest(
+                ChangeKind::ReplaceOperator,
+                format!(
+                    "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
                  `phalanx suggest replace-operator`."
+                ),
             ),
-            NodeState::Unable | NodeState::BeaconNodeFailing => {
-                format!("Ask {operator} to run `phalanx status`, which names the remedy.")
-            }
-            NodeState::NotSigning => {
-                format!("Ask {operator} to run `phalanx status`, and to check whatever signs for its node.")
-            }
+            NodeState::Unable | NodeState::BeaconNodeFailing => Step::AskForStatus(operator.clone()),
+            NodeState::NotSigning => Step::AskToSign(operator.clone()),
         };
         let key = if node.state == NodeState::NotSigning {
             Subject::PeerSigning(position)
@@ -91,7 +90,7 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
         };
         findings.push(Finding {
             is_symptom,
-            ..Finding::new(key, Level::Poor, &in_words(node), consequence, &step)
+            ..Finding::new(key, Level::Poor, &in_words(node), consequence, step)
         });
     }
     findings

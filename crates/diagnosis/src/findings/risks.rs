@@ -5,6 +5,7 @@ use cluster::words::count;
 use crate::facts::Facts;
 use crate::risk::{LITTLE_SPACE, Risk, StoredFile, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level, Subject};
+use crate::step::Step;
 
 /// Whether something else signs with the validators' keys, or with a node's key shares.
 fn is_of_slashing(risk: Risk) -> bool {
@@ -17,6 +18,10 @@ pub(super) fn of_slashing(facts: &Facts) -> impl Iterator<Item = Finding> {
 
 pub(super) fn others(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.risks.iter().filter(|risk| !is_of_slashing(**risk)).map(|risk| finding(*risk, Level::Poor, facts))
+}
+
+pub(super) fn unusable_signer(facts: &Facts) -> Option<Finding> {
+    others(facts).find(|finding| matches!(finding.key, Subject::Risk(Risk::RemoteSigner(_))))
 }
 
 fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
@@ -38,12 +43,15 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
             "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.",
         ),
         Risk::SecondNode => {
-            with("A second node runs with this node's key", weakened, "Stop one of the two nodes.")
+            let title = "A second node runs with this node's key";
+            Finding::new(Subject::Risk(risk), level, title, weakened, Step::StopSecondNode(None))
         }
-        Risk::PeerRunsTwice(peer) => with(
+        Risk::PeerRunsTwice(peer) => Finding::new(
+            Subject::Risk(risk),
+            level,
             &format!("Two nodes run with the key of {}", facts.operator(peer)),
             weakened,
-            &format!("Ask {} to stop one of the two nodes.", facts.operator(peer)),
+            Step::StopSecondNode(Some(facts.operator(peer))),
         ),
         Risk::WrongSignatures(peer) => with(
             &format!("The node of {} sends wrong signatures", facts.operator(peer)),

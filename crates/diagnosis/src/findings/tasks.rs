@@ -4,6 +4,7 @@ use cluster::utc_time;
 
 use crate::facts::{BackupNeed, Facts};
 use crate::status::{Change, ChangeKind, Finding, Level, Subject};
+use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{Advice, listed};
 
@@ -18,7 +19,7 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
         let advice = backup_advice(need);
         let consequence = "If its disk fails, its key shares may be lost.";
         tasks.push(
-            Finding::new(Subject::Backup, Level::Poor, "A backup is due", consequence, &advice.step)
+            Finding::new(Subject::Backup, Level::Poor, "A backup is due", consequence, advice.step)
                 .because(&advice.cause),
         );
     }
@@ -55,7 +56,7 @@ fn approval(change: &Change, facts: &Facts) -> Finding {
         Level::Poor,
         &title,
         "It waits for your answer.",
-        &next_step(change, facts),
+        next_step(change, facts),
     );
     finding.because(&format!("{} has made a suggestion to {}", change.author, change.title))
 }
@@ -85,14 +86,9 @@ pub fn backup_advice(need: BackupNeed) -> Advice {
 /// A second suggestion of a kind would block the first one's approvals. So a step that asks for one leads to the open suggestion instead.
 pub(super) fn defer_to_open_suggestion(finding: &mut Finding, facts: &Facts) {
     for change in facts.changes.iter().filter(|change| !change.is_closed) {
-        let command = match change.kind {
-            ChangeKind::Builders => "`phalanx suggest builders",
-            ChangeKind::ReplaceOperator => "`phalanx suggest replace-operator",
-            ChangeKind::Other => continue,
-        };
         // A node whose key shares have ended hears no more of its suggestions.
         let is_own_stop = matches!(finding.key, Subject::NotReady | Subject::SharesEnd | Subject::Standstill);
-        if finding.step.contains(command) && !is_own_stop {
+        if matches!(finding.action, Step::Suggest(kind, _) if kind == change.kind) && !is_own_stop {
             finding.replace_step(next_step(change, facts));
         }
     }

@@ -1,6 +1,7 @@
 //! Each gap in words, with its next step.
 
 use super::gaps::{ExecutionProblem, Gap, TestAnswer};
+use crate::step::Step;
 use crate::words::Advice;
 
 const GIVE_FEE_RECIPIENTS: &str = "give it the addresses of `phalanx fee-recipient list`";
@@ -84,7 +85,9 @@ impl Gap {
             ),
             Gap::BuilderWithoutAddress(name, network) => Advice::new(
                 format!("the builder {name} has no real address"),
-                format!("list its address for {network} with `phalanx suggest builders`"),
+                Step::suggest_builders(format!(
+                    "list its address for {network} with `phalanx suggest builders`"
+                )),
             ),
             Gap::BuilderSilent(name) => unknown(
                 &format!("the builder {name} can bid: the request for its status fails"),
@@ -92,15 +95,19 @@ impl Gap {
             ),
             Gap::BuildersNeverWin(names, blocks) => Advice::new(
                 format!("no bid of {} has won any of the cluster's last {blocks} blocks", names.join(" or ")),
-                "ask the builder for its key, and whether it pays inside the payload, which needs trust. Check --builder-min-bid too. \
+                Step::suggest_builders(
+                    "ask the builder for its key, and whether it pays inside the payload, which needs trust. Check --builder-min-bid too. \
                  Correct or remove the entry with `phalanx suggest builders`",
+                ),
             ),
             Gap::BuilderKeyInactive(name, key) => Advice::new(
                 format!(
                     "the key {:.12}… of {name} is no active builder on the chain, so it signs no valid bid",
                     key.to_string()
                 ),
-                "ask the builder for the key of its bids, and correct the list with `phalanx suggest builders`",
+                Step::suggest_builders(
+                    "ask the builder for the key of its bids, and correct the list with `phalanx suggest builders`",
+                ),
             ),
             Gap::BuilderKeysNotServed(name) => unknown(
                 &format!("the keys of {name} are right: no beacon node lists the chain's builders"),

@@ -1,6 +1,7 @@
 //! A *gap* is a condition for earning under Gloas that a party is not known to meet (docs/operate/gloas-readiness.md).
 
 use eth::{Address, Epoch, PublicKeyBytes};
+use serde::{Deserialize, Serialize};
 
 /// A program on which a node's blocks depend. The numbers are positions of bits in the peer information, so they never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +49,10 @@ pub enum Grade {
 }
 
 /// A condition that is unmet or unknown. It reaches alerts, so it never holds a party's own words.
-#[derive(Clone, Debug, PartialEq, Eq)]
+///
+/// Gaps that real duties have shown are stored, so the variants keep their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Gap {
     /// The validator client has the first fee recipient in place of the second.
     ClientFeeRecipient(Address, Address),
@@ -63,7 +67,7 @@ pub enum Gap {
     /// The validator client has sent no fee recipient.
     ClientSilent,
     /// This remote signer refuses these kinds of messages.
-    SignerRefuses(String, Vec<&'static str>),
+    SignerRefuses(String, Vec<String>),
     /// This remote signer, or a proxy before it, refuses a request of a payload's size.
     SignerLimitsSize(String),
     /// This remote signer cannot be tested.
@@ -71,7 +75,7 @@ pub enum Gap {
     /// This beacon node has not scheduled Gloas for this epoch.
     BeaconNodeLacksFork(String, Epoch),
     /// This beacon node lacks these routes.
-    BeaconNodeLacksRoutes(String, Vec<&'static str>),
+    BeaconNodeLacksRoutes(String, Vec<String>),
     /// This beacon node refuses an empty list of proposer preferences.
     BeaconNodeRefusesTest(String),
     /// This beacon node cannot be tested.
@@ -95,7 +99,8 @@ pub enum Gap {
 }
 
 /// An answer that proves nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TestAnswer {
     /// None has come.
     Nothing,
@@ -106,7 +111,8 @@ pub enum TestAnswer {
 }
 
 /// Why an execution client cannot check promises.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ExecutionProblem {
     /// It refuses to tell a balance.
     Refuses,
@@ -146,6 +152,16 @@ impl Gap {
     /// Whether a party that is ready may have this gap for good. The operator could not end an alert about it.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
+    }
+
+    /// Whether it says all that the other gap does.
+    pub(crate) fn covers(&self, other: &Gap) -> bool {
+        match (self, other) {
+            (Gap::SignerRefuses(name, kinds), Gap::SignerRefuses(other_name, others)) => {
+                name == other_name && others.iter().all(|kind| kinds.contains(kind))
+            }
+            _ => self == other,
+        }
     }
 
     /// What the evidence says.

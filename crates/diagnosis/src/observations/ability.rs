@@ -24,17 +24,23 @@ impl Observations {
 
     /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
     ///
-    /// That differs from being ready in two ways. A missing key share counts before any duty is missed. And the wait after a
+    /// That differs from being ready in two ways. A missing key share or signer counts before any duty is missed. And the wait after a
     /// start does not count once the time is confirmed: it then ends by itself, before the chain can activate a validator.
     ///
     /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
     /// whether that client runs and has all key shares.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
-        if !self.judge_readiness(may_wait_for_ever, now, spec).is_ready() {
+        if !self.judge_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
             return Some(false);
         }
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
+    }
+
+    /// Whether some validator's key share is only at signers that do not answer.
+    pub(crate) fn lacks_signer(&self) -> bool {
+        !self.silent_signers.is_empty()
+            && self.signers.as_ref().is_some_and(|own| own.depends_on(&self.silent_signers))
     }
 
     /// The validators for which nothing signs, by the name of the signer that should sign.

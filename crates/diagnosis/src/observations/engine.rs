@@ -34,6 +34,10 @@ impl Observations {
             {
                 self.is_ledger_closed = true
             }
+            Input::Head { head, .. } if !head.is_optimistic => self.heads.note(head.slot, now, spec),
+            Input::Fetched { duty, value, info } => {
+                self.note_built(*duty, info.source, &value.content, engine, now, spec)
+            }
             Input::FastForwarded(behind) => self.is_ledger_closed = behind.is_err(),
             _ => {}
         }

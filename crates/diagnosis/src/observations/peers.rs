@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eth::{Epoch, Root};
+use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
 use wire::charon::PeerInfo;
 
@@ -35,6 +35,8 @@ pub(crate) struct PeerReport {
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// Which of its parties are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
+    /// The latest slot for which its operator has dismissed a missing signature.
+    pub(crate) repaired_slot: Option<Slot>,
     /// When its process began, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
 }
@@ -50,6 +52,7 @@ impl PeerReports {
             next_lock_hash: info.next_lock_hash.as_deref().map(root),
             last_fork_epoch: info.last_fork_epoch.map(Epoch),
             gloas_gaps: GapKinds(info.gloas_gaps),
+            repaired_slot: info.repaired_slot.map(Slot),
             started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };
         let program = match info.client.as_str() {

@@ -136,6 +136,14 @@ fn problems_of_the_beacon_node_come_first() {
 struct KeystoreOf(GroupKey);
 
 impl OwnSigners for KeystoreOf {
+    fn includes(&self, name: &str) -> bool {
+        name == self.name_for(&self.0)
+    }
+
+    fn depends_on(&self, names: &BTreeSet<String>) -> bool {
+        names.iter().any(|name| self.includes(name))
+    }
+
     fn has_share_of(&self, key: &GroupKey) -> bool {
         *key == self.0
     }
@@ -160,6 +168,13 @@ fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
     assert_eq!(is_able(&status, 2), None, "a validator client may never have run");
     status.signers = Some(keystores_of(GroupKey(eth::PublicKeyBytes([1; 48]))));
     assert_eq!((is_able(&status, 1), is_able(&status, 2)), (Some(true), Some(false)));
+    status.silent_signers.insert("a spare signer".to_owned());
+    assert_eq!(is_able(&status, 1), Some(true));
+    status
+        .silent_signers
+        .extend(status.signers.iter().map(|own| own.name_for(&GroupKey(eth::PublicKeyBytes::ZERO))));
+    assert_eq!((is_able(&status, 1), status.readiness(Time(0), &spec()).is_ready()), (Some(false), true));
+    status.silent_signers.clear();
     status.beacon = Some(BeaconNode::Down);
     assert_eq!(is_able(&status, 1), Some(false));
 }

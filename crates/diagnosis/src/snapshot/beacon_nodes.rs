@@ -1,8 +1,10 @@
 //! The beacon nodes in the state of a node: its own, each operator's clients, a split, and the cluster's exposure.
 
+use duty::DutyKind;
 use duty::beacon_nodes::{BeaconReport, Condition, EndpointDetail, EndpointReport, Harm};
 use qbft::PeerIndex;
 
+use crate::attempts::{Attempts, Party, Work};
 use crate::beacon_nodes as words;
 use crate::observations::Observations;
 use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode};
@@ -17,7 +19,12 @@ impl BeaconNodes {
             clients: report.iter().flat_map(|report| &report.endpoints).map(words::endpoint).collect(),
         };
         Some(BeaconNodes {
-            own: observed.beacon_endpoints.iter().cloned().zip(&overview.local).map(own).collect(),
+            own: observed
+                .beacon_endpoints
+                .iter()
+                .zip(&overview.local)
+                .map(|(name, detail)| own(name, detail, &observed.attempts))
+                .collect(),
             operators: peers.iter().zip(&overview.reports).map(operator).collect(),
             split: words::split(overview, name),
             exposure: Exposure {
@@ -41,12 +48,12 @@ impl BeaconNodes {
     }
 }
 
-fn own((name, detail): (String, &EndpointDetail)) -> OwnBeaconNode {
+fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNode {
     let EndpointReport { role, clients, condition, .. } = detail.report;
     let role = role.name().to_owned();
     let clients = words::clients(clients);
     let text = words::condition(condition).to_owned();
-    let remedy = words::remedy(condition).map(str::to_owned);
+    let remedy = words::remedy(condition).map(|step| step.to_string());
     // Nobody asks an idle spare, so its last head says nothing.
     let is_head_known = detail.head_slot.is_some() && condition != Condition::Idle;
     let slots_behind = if is_head_known { Some(detail.slots_behind) } else { None };
@@ -57,8 +64,11 @@ fn own((name, detail): (String, &EndpointDetail)) -> OwnBeaconNode {
         remedy.as_ref().map(|remedy| format!(". {remedy}")),
     ];
     let line = format!("{role}, {clients}, {text}{}", notes.into_iter().flatten().collect::<String>());
+
+    let build = attempts.latest(&Party::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
     OwnBeaconNode {
-        name,
+        name: name.to_owned(),
+        built_slot: build.filter(|attempt| attempt.fault.is_none()).map(|attempt| attempt.slot),
         role,
         clients,
         condition: condition.name().to_owned(),

@@ -33,7 +33,7 @@ pub enum Subject {
     Relayed,
     /// The quorum of the others depends on this node.
     Relaying,
-    /// Attestations or blocks of the last epochs were missed.
+    /// No attestation of the last epochs has succeeded.
     Duties,
     /// The chain pays much less than it could.
     Rewards,
@@ -65,19 +65,31 @@ pub enum Subject {
     PeerSigning(usize),
     /// One of this node's beacon nodes is not healthy.
     BeaconNode(usize),
+    /// One of them has built no good block when it was last asked.
+    Building(usize),
+    /// A node has left out its latest signature for a rare duty.
+    Unsigned(usize),
+    /// The chain's blocks keep arriving after the attestations are due.
+    LateHeads,
     /// A healthy beacon node fails to do something.
     Lapse(Lapse),
     /// Duties of this kind are being missed.
     Loss(DutyKind),
     /// A lasting risk.
     Risk(Risk),
+    /// Something that `phalanx check` has tried.
+    Probe,
+    /// Something that it cannot try without harm.
+    Untested,
+    /// It has found a node that is starting, and does not work yet.
+    Starting,
     /// A subject that only another release knows.
     #[default]
     Unknown,
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 52] {
+fn names(position: usize) -> [(Subject, &'static str); 58] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -107,6 +119,9 @@ fn names(position: usize) -> [(Subject, &'static str); 52] {
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),
+        (Subject::Building(position), "building"),
+        (Subject::Unsigned(position), "unsigned"),
+        (Subject::LateHeads, "late_heads"),
         (Subject::Lapse(Lapse::Events(position)), "events"),
         (Subject::Lapse(Lapse::FeeRecipients(position)), "fee_recipients"),
         (Subject::Lapse(Lapse::Registrations), "registrations"),
@@ -131,6 +146,9 @@ fn names(position: usize) -> [(Subject, &'static str); 52] {
         (Subject::Risk(Risk::Unstored(StoredFile::Suggestions)), "suggestions_file"),
         (Subject::Risk(Risk::Unstored(StoredFile::FeeRecipients)), "fees_file"),
         (Subject::Risk(Risk::AlertUndelivered(position)), "receiver"),
+        (Subject::Probe, "probe"),
+        (Subject::Untested, "untested"),
+        (Subject::Starting, "starting"),
     ]
 }
 
@@ -146,6 +164,8 @@ impl Subject {
             Subject::Peer(position)
             | Subject::PeerSigning(position)
             | Subject::BeaconNode(position)
+            | Subject::Building(position)
+            | Subject::Unsigned(position)
             | Subject::Lapse(Lapse::Events(position) | Lapse::FeeRecipients(position))
             | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position))
             | Subject::Risk(Risk::RemoteSigner(position) | Risk::AlertUndelivered(position)) => {

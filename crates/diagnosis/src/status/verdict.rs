@@ -1,8 +1,10 @@
 //! The result of the diagnosis.
 
+use eth::Slot;
 use serde::{Deserialize, Serialize};
 
 use super::subject::Subject;
+use crate::step::Step;
 use crate::words::sentence;
 
 /// Whether the validators are safe and earning. The first release has only a level, a title and a detail.
@@ -68,6 +70,12 @@ pub struct Finding {
     pub consequence: String,
     /// What the operator does next.
     pub step: String,
+    /// The same for code.
+    #[serde(skip)]
+    pub action: Step,
+    /// The slot of the failure, if the node remembers it until a success or a dismissal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_slot: Option<Slot>,
     /// What follows the title in an alert: the cause, unless the title names it, and the step.
     pub remedy: String,
     /// Whether the step of another finding also ends this one.
@@ -77,15 +85,25 @@ pub struct Finding {
 
 impl Finding {
     /// A finding whose title names its cause.
-    pub(crate) fn new(key: Subject, level: Level, title: &str, consequence: &str, step: &str) -> Finding {
+    pub(crate) fn new(
+        key: Subject,
+        level: Level,
+        title: &str,
+        consequence: &str,
+        step: impl Into<Step>,
+    ) -> Finding {
+        let action = step.into();
+        let step = sentence(&action.to_string());
         Finding {
             key,
             level,
             title: title.to_owned(),
             cause: sentence(title),
             consequence: consequence.to_owned(),
-            step: sentence(step),
-            remedy: sentence(step),
+            remedy: step.clone(),
+            step,
+            action,
+            failed_slot: None,
             is_symptom: false,
         }
     }
@@ -94,6 +112,16 @@ impl Finding {
     pub(crate) fn because(mut self, cause: &str) -> Finding {
         self.cause = sentence(cause);
         self.remedy = format!("{} {}", self.cause, self.step);
+        self
+    }
+
+    /// The same finding, with the command that ends it.
+    pub(crate) fn remembered_from(mut self, slot: Slot) -> Finding {
+        self.failed_slot = Some(slot);
+        self.replace_step(format!(
+            "{} When that is settled, run `phalanx status --dismiss {slot}`.",
+            self.step
+        ));
         self
     }
 

@@ -4,9 +4,9 @@ use duty::DutyKind;
 use duty::beacon_nodes::Condition;
 
 use super::{ClusterState, Facts, Level, Readiness, diagnose};
-use crate::facts::{FeeLoss, LostFee};
+use crate::attempts::{Fault, FeeLoss, Miss};
 use crate::risk::Lapse;
-use crate::samples::{healthy, restart, tally};
+use crate::samples::{fail, healthy, restart, tally};
 use crate::snapshot::outlook::Restart;
 use crate::validator_status::Stage;
 
@@ -43,7 +43,10 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
     ],
     &[
         |_| {},
-        |facts| facts.blocks = vec![tally(9, 0)],
+        |facts| {
+            facts.blocks = vec![tally(9, 0)];
+            fail(facts, Fault::Missed(Miss::LeftOut));
+        },
         |facts| {
             _ = facts
                 .other_duties
@@ -55,7 +58,7 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
         |_| {},
         |facts| facts.is_split = true,
         |facts| _ = facts.lapses.insert(Lapse::FeeRecipients(0), String::new()),
-        |facts| facts.lost_fee = Some(LostFee { slot: eth::Slot(9), loss: FeeLoss::Missing, leader: None }),
+        |facts| fail(facts, Fault::Fees(FeeLoss::Missing)),
     ],
 ];
 

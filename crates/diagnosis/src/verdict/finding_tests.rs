@@ -1,13 +1,15 @@
 //! Tests of findings whose facts the simulator does not produce.
 
 use change::lifecycle::SharesState;
-use eth::{Epoch, Slot};
+use eth::Epoch;
 
 use super::*;
-use crate::facts::{BackupNeed, EpochRewards, FeeLoss, LostBids, LostFee};
+use crate::attempts::{Fault, FeeLoss, LostBids};
+use crate::facts::BackupNeed;
 use crate::gloas::{Gap, GapKinds};
+use crate::rewards::Shortfall;
 use crate::risk::{Risk, StoredFile};
-use crate::samples::healthy;
+use crate::samples::{fail, healthy};
 use crate::status::{Change, ChangeKind};
 
 type Plant = fn(&mut Facts);
@@ -25,14 +27,7 @@ const GLOAS_CAUSES: [(Plant, &str); 7] = [
 ];
 
 fn broken_promise(facts: &mut Facts) {
-    facts.lost_fee =
-        Some(LostFee { slot: Slot(9), loss: FeeLoss::BrokenPromise("a.example".into()), leader: None });
-}
-
-fn earn(facts: &mut Facts, percents: [i64; 2]) {
-    let rewards =
-        |(epoch, earned_gwei)| EpochRewards { epoch: Epoch(epoch), earned_gwei, possible_gwei: 100 };
-    facts.rewards = (5..).zip(percents).map(rewards).collect();
+    fail(facts, Fault::Fees(FeeLoss::BrokenPromise("a.example".into())));
 }
 
 #[test]
@@ -40,14 +35,18 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
     let cases: [(Plant, &str, &str); 14] = [
         (|facts| facts.risks = [Risk::FeeChangeIgnored].into(), "fee_change", "does not count"),
         (
-            |facts| facts.lost_bids = Some(LostBids::Unsigned(vec!["a.example".into()])),
+            |facts| fail(facts, Fault::Bids(LostBids::Unsigned(vec!["a.example".into()]))),
             "bids",
             "requests to a.example",
         ),
-        (|facts| facts.lost_bids = Some(LostBids::Spoiled), "bids", "without asking the builders"),
+        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), "bids", "without asking the builders"),
         (|facts| facts.nodes[2].blocks_builders = true, "bids", "Builders are off at operator 2"),
         (broken_promise, "fees", "a.example has not paid"),
-        (|facts| earn(facts, [74, 74]), "rewards", "epochs 5 and 6"),
+        (
+            |facts| facts.earning.shortfall = Some(Shortfall { attestations: 40, lost_percent: 26 }),
+            "rewards",
+            "40 attestations have lost 26 %",
+        ),
         (|facts| facts.free_bytes = Some(1_000_000), "disk", "1 MB"),
         (|facts| facts.split_exits = 1, "exit", "different epochs"),
         (|facts| facts.refused_exits = 2, "exit", "refuse 2 exits"),
@@ -68,15 +67,6 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
         let [finding] = &verdict.troubles[..] else { panic!("{key}: {:?}", verdict.troubles) };
         assert!(String::from(finding.key) == key && finding.cause.contains(cause), "{finding:?}");
         assert_ne!(verdict.level, Level::Good, "{key}");
-    }
-}
-
-#[test]
-fn one_poor_epoch_is_no_finding() {
-    for percents in [[100, 0], [0, 100]] {
-        let mut facts = healthy(4);
-        earn(&mut facts, percents);
-        assert_eq!(diagnose(&facts).level, Level::Good);
     }
 }
 
@@ -149,7 +139,7 @@ fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
             |facts| facts.gloas_gaps = vec![Gap::BuildersNeverWin(vec!["a.example".into()], 9)],
             ChangeKind::Builders,
         ),
-        (|facts| facts.lost_bids = Some(LostBids::Spoiled), ChangeKind::Builders),
+        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), ChangeKind::Builders),
         (broken_promise, ChangeKind::Builders),
         (|facts| facts.nodes[2].has_other_lock = true, ChangeKind::ReplaceOperator),
     ];

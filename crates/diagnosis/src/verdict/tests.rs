@@ -5,9 +5,10 @@ use duty::beacon_nodes::Condition;
 use eth::{Difference, Epoch, Slot};
 
 use super::*;
+use crate::attempts::{Fault, Miss};
 use crate::facts::{Age, ForkDissent, Move, NodeFacts, Way};
 use crate::risk::Lapse;
-use crate::samples::{healthy, restart, tally};
+use crate::samples::{fail, healthy, restart, tally};
 use crate::snapshot::outlook::Restart;
 use crate::validator_status::NextStage;
 
@@ -132,8 +133,12 @@ fn the_worst_trouble_gives_the_title() {
         shown(4, |facts| (facts.slashed, facts.is_split) = (1, true)),
         "Wrong, working: 1 of 1 validator slashed"
     );
-    assert_eq!(shown(4, |facts| facts.blocks = vec![tally(8, 0)]), "Poor, working: Blocks are being missed");
-    assert_eq!(shown(4, |facts| facts.attestations.push(tally(8, 0))), "Poor, working: Missing duties");
+    assert_eq!(
+        shown(4, |facts| fail(facts, Fault::Missed(Miss::LeftOut))),
+        "Poor, working: The latest block was missed"
+    );
+    assert_eq!(shown(4, |facts| facts.attestations.push(tally(8, 0))), "Good, working: Safe and earning");
+    assert_eq!(shown(4, |facts| facts.attestations = vec![tally(8, 0)]), "Poor, working: Missing duties");
     assert_eq!(
         shown(4, |facts| facts.beacon_nodes.push(("http://two".to_owned(), Condition::Behind))),
         "Poor, working: The beacon node http://two is behind the chain"

@@ -5,19 +5,23 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use diagnosis::attempts::Attempts;
 use diagnosis::history::ChainValidator;
 use diagnosis::observations::BeaconNode;
 use diagnosis::samples::spec;
 use diagnosis::status::Verdict;
-use diagnosis::{Facts, Identity, Observations, diagnose};
+use diagnosis::{Facts, Identity, Observations, diagnose, review};
 use duty::beacon_nodes::{Condition, Overview};
 use duty::{ClockSample, DutyKind, Engine, Input, Notice, Output, Time};
-use eth::Spec;
+use eth::{Slot, Spec};
 use qbft::PeerIndex;
 use sim::world::chain::validator_index;
 use sim::world::fake::key;
 use sim::world::{Observer, Settings, World};
 use wire::charon::PeerInfo;
+
+use crate::books::Books;
+use crate::network::Network;
 
 pub(crate) const EPOCH: u64 = 8;
 
@@ -34,12 +38,15 @@ struct Process {
     connected: BTreeSet<PeerIndex>,
     /// How many messages have come from each peer. They stand for its answers to pings.
     heard: BTreeMap<PeerIndex, u64>,
+    books: Option<Books>,
 }
 
 #[derive(Clone)]
 struct Processes {
     by_node: Rc<RefCell<BTreeMap<usize, Process>>>,
     quorum: usize,
+    /// Only a cluster with one validator has a network that pays it.
+    network: Option<Rc<RefCell<Network>>>,
     spec: Spec,
 }
 
@@ -47,14 +54,33 @@ impl Observer for Processes {
     fn started(&mut self, node: usize, me: PeerIndex, now: Time) {
         let mut observed = Observations::new(self.quorum - 1, now);
         observed.beacon_endpoints = ["http://first", "http://second"].map(String::from).into();
+        observed.peer_names = peer_names(NICKNAMES.len());
+        observed.expects_transactions = true;
+
+        let mut books = None;
+        if let Some(earlier) = self.by_node.borrow_mut().remove(&node) {
+            let stored = serde_json::to_string(earlier.observed.attempts.all()).expect("JSON");
+            observed.attempts =
+                Attempts::restore(serde_json::from_str(&stored).expect("attempts"), Slot(u64::MAX));
+            books = earlier.books;
+        }
+        if self.network.is_some() {
+            let now_s = (now.0 / 1_000_000_000).unsigned_abs();
+            books.get_or_insert_with(|| Books::new(&self.spec)).restart(&mut observed, now_s);
+        }
+
         let process =
-            Process { me, started: now, observed, connected: BTreeSet::new(), heard: BTreeMap::new() };
+            Process { me, started: now, observed, connected: BTreeSet::new(), heard: BTreeMap::new(), books };
         self.by_node.borrow_mut().insert(node, process);
     }
 
     fn before_step(&mut self, node: usize, engine: &Engine, input: &Input, now: Time) {
         let mut processes = self.by_node.borrow_mut();
-        let Process { observed, connected, heard, .. } = processes.get_mut(&node).expect("it has started");
+        let Process { observed, connected, heard, books, .. } =
+            processes.get_mut(&node).expect("it has started");
+        if let Some(books) = books {
+            books.journal.happened(input, self.spec.slot_at_ns(now.0), &self.spec);
+        }
         observed.note_input(input, engine, now, &self.spec);
         match input {
             Input::Connected(peer) => {
@@ -75,12 +101,19 @@ impl Observer for Processes {
 
     fn after_step(&mut self, node: usize, engine: &Engine, outputs: &[Output], now: Time) {
         let mut processes = self.by_node.borrow_mut();
-        let Process { observed, me, .. } = processes.get_mut(&node).expect("it has started");
+        let Process { observed, me, books, .. } = processes.get_mut(&node).expect("it has started");
         for output in outputs {
             match output {
                 Output::Notice(notice) => observed.note_notice(notice, *me, now, &self.spec),
+                Output::Fetch { duty, source, .. } => observed.note_fetch(*duty, *source, now, &self.spec),
+                Output::Publish { duty, what, .. } if let Some(network) = &self.network => {
+                    network.borrow_mut().take(*duty, what, now, &self.spec)
+                }
                 Output::SendPartials { set, .. } => observed.note_own_partials(set, &self.spec),
                 _ => {}
+            }
+            if let (Output::Notice(notice), Some(books)) = (output, &books) {
+                books.journal.noticed(notice, *me, self.spec.slot_at_ns(now.0), &self.spec);
             }
             if let Output::Notice(Notice::BeaconNodes(overview)) = output {
                 observed.beacon = best_beacon_node(overview);
@@ -91,6 +124,10 @@ impl Observer for Processes {
         observed.is_clock_wrong = engine.is_clock_wrong();
         observed.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers();
     }
+}
+
+fn peer_names(nodes: usize) -> Vec<String> {
+    (0..nodes).map(|node| format!("key-{node}")).collect()
 }
 
 fn best_beacon_node(overview: &Overview) -> Option<BeaconNode> {
@@ -109,8 +146,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(settings: Settings) -> Cluster {
-        let processes =
-            Processes { by_node: Rc::default(), quorum: qbft::quorum(settings.nodes), spec: spec() };
+        let processes = Processes {
+            by_node: Rc::default(),
+            quorum: qbft::quorum(settings.nodes),
+            network: if settings.validators == 1 { Some(Rc::default()) } else { None },
+            spec: Spec { slots_per_epoch: settings.slots_per_epoch, ..spec() },
+        };
         Cluster { world: World::with_observer(settings, Some(Box::new(processes.clone()))), processes }
     }
 
@@ -123,7 +164,8 @@ impl Cluster {
         let reports: Vec<_> = self.running().into_iter().map(|node| self.report_of(node)).collect();
         for node in self.running() {
             let mut processes = self.processes.by_node.borrow_mut();
-            let Process { observed, connected, heard, .. } = processes.get_mut(&node).expect("it runs");
+            let Process { observed, connected, heard, books, .. } =
+                processes.get_mut(&node).expect("it runs");
             let answers = connected.iter().map(|peer| (*peer, heard.get(peer).copied().unwrap_or(0)));
             observed.liveness.look(answers, self.clock(node));
             for (peer, report) in reports.iter().filter(|(peer, _)| connected.contains(peer)) {
@@ -141,6 +183,12 @@ impl Cluster {
             });
             observed.history.set_validators(validators.collect());
             observed.history.acknowledged.clone_from(&simulated.brake.stored.acknowledged);
+
+            review(&self.identity(node), node, observed, self.clock(node), &self.world.spec);
+            if let (Some(books), Some(network)) = (books, &self.processes.network) {
+                books.end_slot(observed, &self.world, &network.borrow());
+                books.alerts.run_until(self.facts(node, observed), &books.latest, &self.world.spec);
+            }
         }
     }
 
@@ -149,26 +197,45 @@ impl Cluster {
     }
 
     pub(crate) fn verdict(&self, node: usize) -> Verdict {
+        diagnose(&self.facts(node, &self.processes.by_node.borrow()[&node].observed))
+    }
+
+    fn facts(&self, node: usize, observed: &Observations) -> Facts {
+        Facts::gather(&self.identity(node), node, observed, self.clock(node), &self.world.spec)
+    }
+
+    fn identity(&self, node: usize) -> Identity {
         let settings = &self.world.settings;
-        let identity = Identity {
+        Identity {
             threshold: settings.threshold(),
             validators: settings.validators.into(),
             nickname: NICKNAMES[node].to_owned(),
-            peers: vec!["key".to_owned(); settings.nodes],
+            peers: peer_names(settings.nodes),
             ..Identity::default()
-        };
-        let processes = self.processes.by_node.borrow();
-        diagnose(&Facts::gather(
-            &identity,
-            node,
-            &processes[&node].observed,
-            self.clock(node),
-            &self.world.spec,
-        ))
+        }
     }
 
-    /// Whether the chain lacks a paid duty of this slot. A slashed validator has no duties.
+    pub(crate) fn read_books<T>(&self, node: usize, read: impl FnOnce(&Books) -> T) -> T {
+        read(self.processes.by_node.borrow()[&node].books.as_ref().expect("the cluster has one validator"))
+    }
+
+    pub(crate) fn change_observations(&self, node: usize, change: impl FnOnce(&mut Observations)) {
+        change(&mut self.processes.by_node.borrow_mut().get_mut(&node).expect("it has started").observed);
+    }
+
+    /// Lets the network lose the attestation of every so many epochs. Zero ends that.
+    pub(crate) fn lose_attestations(&self, every: u64) {
+        if let Some(network) = &self.processes.network {
+            network.borrow_mut().loses_every = every;
+        }
+    }
+
+    /// Whether the chain pays less for this slot than it could. A slashed validator has no duties.
     pub(crate) fn has_lost(&self, slot: u64) -> bool {
+        if let Some(network) = &self.processes.network {
+            return network.borrow().pays_less(&self.world, Slot(slot));
+        }
+
         let has_slashed = self.world.nodes.iter().any(|node| node.beacon.reports_slashing);
         self.world.expected(slot..slot + 1).into_iter().any(|(duty, seat)| {
             let is_paid =
@@ -199,6 +266,7 @@ impl Cluster {
         let report = PeerInfo {
             client: "phalanx".to_owned(),
             nickname: NICKNAMES[node].to_owned(),
+            repaired_slot: observed.attempts.repaired_slot().map(|slot| slot.0),
             started_at_ns: started.0,
             is_able: observed.is_able(
                 self.clock(node),

@@ -1,95 +1,130 @@
-//! An operator who does what a step says, and nothing else. It does not know what was planted.
+//! An operator who repairs what a step names, and nothing else. It does not know what was planted.
 
-use diagnosis::status::{Finding, Subject};
+use diagnosis::status::Finding;
+use diagnosis::{Readiness, Step};
+use duty::Reason;
 use sim::faults::Fault;
-use sim::world::beacon::Beacon;
+use sim::world::beacon::{Beacon, FEE_RECIPIENT};
 use sim::world::client::Client;
 use sim::world::clock::Clock;
 use sim::world::{Disk, World};
 
 use crate::cluster::Cluster;
 
-type Action = fn(&mut World, usize);
+/// A repair, with the words without which no reader of the step would make it.
+type Repair<Action> = Option<(&'static str, Action)>;
 
-/// What an operator does at its own machine when a step has these words.
-const ACTIONS: [(&[&str], Action); 9] = [
-    (&["its node runs and has a network", "this node's network"], start_and_connect),
-    (
-        &["whatever signs", "validator client runs", "key shares of this node", "this node's key shares"],
-        |world, node| {
-            world.nodes[node].client = Client::Honest;
-        },
-    ),
-    (
-        &[
-            "can be reached",
-            "has synced",
-            "execution client",
-            "its load",
-            "beacon node",
-            "fast enough",
-            "before you change",
-        ],
-        |world, node| {
-            for beacon in world.nodes[node].beacons_mut() {
-                *beacon = Beacon { reports_slashing: beacon.reports_slashing, ..Beacon::default() };
+fn of_beacon_node(step: &Step) -> Repair<fn(&mut Beacon)> {
+    Some(match step {
+        Step::StartBeaconNode => ("can be reached", |beacon| {
+            beacon.is_up = true;
+            beacon.is_hung = false;
+        }),
+        Step::AwaitSync => ("Wait until", |beacon| {
+            if beacon.is_syncing {
+                beacon.is_syncing = false;
+                beacon.stalled_at = None;
             }
-        },
-    ),
-    (&["disk has room"], |world, node| world.nodes[node].disk = Disk::Good),
-    (&["time synchronisation"], |world, node| {
-        world.crash(node);
-        world.nodes[node].clock = Clock::default();
-        world.start(node);
-    }),
-    (&["one of the two nodes"], |world, _| {
-        let second = world.settings.nodes;
-        if world.nodes[second].engine.is_some() {
-            world.crash(second);
+        }),
+        Step::CatchUp => ("calls itself synced", |beacon| beacon.stalled_at = None),
+        Step::CatchUpInSplit => ("imports no block", |beacon| beacon.stalled_at = None),
+        Step::CompareWithExplorer => ("block explorer", |beacon| beacon.stalled_at = None),
+        Step::RelieveBeaconNode => ("its log and its load", |beacon| beacon.invalid_data = None),
+        Step::RepairExecutionClient => ("execution client runs", |beacon| beacon.unverified = None),
+        Step::SettleSplit => ("before you change", |beacon| beacon.fork = 0),
+        Step::SpeedUpHeads => ("its line", |beacon| beacon.block_ms = None),
+        Step::RepairBuilding => ("Find the error in the logs", |beacon| beacon.builds_nothing = false),
+        Step::SpeedUpBuilding | Step::EndReason(Reason::BlockLate, _) => {
+            ("its builders take", |beacon| beacon.build_ms = 0)
         }
-    }),
-    (&["slashing resume --slashed"], World::acknowledge_slashing),
-    (&["--two-client-rule removed"], |world, node| {
-        world.crash(node);
-        world.nodes[node].endpoints.setup.rules.two_clients = false;
-        world.start(node);
-    }),
-    // Only waiting helps, until the other validators of the network are back.
-    (&["until the chain finalizes"], |world, node| _ = world.inject_fault(Fault::RegainsFinality, node)),
-];
+        Step::FillTransactionPool => ("transaction pool", |beacon| beacon.builds = Beacon::default().builds),
+        Step::CorrectFeeRecipient => ("fee recipient", |beacon| beacon.fee_recipient = FEE_RECIPIENT),
+        Step::EndReason(Reason::WrongFeeRecipient, _) => {
+            ("the one set at", |beacon| beacon.fee_recipient = FEE_RECIPIENT)
+        }
+        Step::EndReason(Reason::BeaconNodeSilent, _) => ("fast enough", |beacon| {
+            beacon.build_ms = 0;
+            beacon.aggregates = true;
+        }),
+        _ => return None,
+    })
+}
+
+fn of_machine(step: &Step) -> Repair<fn(&mut World, usize)> {
+    Some(match step {
+        Step::CheckOwnNetwork => ("this node's network", start_and_connect),
+        Step::AskToStart(_) => ("its node runs", start_and_connect),
+        Step::StartSigner | Step::BecomeReady(Readiness::KeysMissing) => ("all key shares", repair_client),
+        Step::BecomeReady(Readiness::ValidatorClientSilent) => ("validator client runs", repair_client),
+        Step::ReadSignerLog => ("update it", repair_client),
+        Step::BecomeReady(Readiness::LedgerClosed) => {
+            ("disk has room", |world, node| world.nodes[node].disk = Disk::Good)
+        }
+        Step::BecomeReady(Readiness::ClockWrong) => ("time synchronisation", |world, node| {
+            world.crash(node);
+            world.nodes[node].clock = Clock::default();
+            world.start(node);
+        }),
+        Step::StopSecondNode(_) => ("one of the two nodes", |world, _| world.crash(world.settings.nodes)),
+        Step::ReleaseBrake(_) => ("slashing resume --slashed", World::acknowledge_slashing),
+        Step::SettleTwoClientRule => ("--two-client-rule removed", |world, node| {
+            world.crash(node);
+            world.nodes[node].endpoints.setup.rules.two_clients = false;
+            world.start(node);
+        }),
+        // Only waiting helps, until the other validators of the network are back.
+        Step::AwaitFinality => {
+            ("until the chain finalizes", |world, node| _ = world.inject_fault(Fault::RegainsFinality, node))
+        }
+        _ => return None,
+    })
+}
 
 fn start_and_connect(world: &mut World, node: usize) {
     world.inject_fault(Fault::Start, node);
     world.heal();
 }
 
-fn act(world: &mut World, node: usize, step: &str) {
-    for (phrases, action) in ACTIONS {
-        if phrases.iter().any(|phrase| step.contains(phrase)) {
-            action(world, node);
-        }
+fn repair_client(world: &mut World, node: usize) {
+    world.nodes[node].client = Client::Honest;
+}
+
+fn act(cluster: &mut Cluster, node: usize, Finding { action, step, .. }: &Finding) {
+    if let Some((words, repair)) = of_beacon_node(action)
+        && step.contains(words)
+    {
+        cluster.world.nodes[node].beacons_mut().for_each(repair);
+    }
+    if let Some((words, repair)) = of_machine(action)
+        && step.contains(words)
+    {
+        repair(&mut cluster.world, node);
+    }
+    if *action == Step::ConnectBeaconNode && step.contains("beacon node and its peers") {
+        cluster.lose_attestations(0);
     }
 }
 
 /// Follows the step of a finding at this node. Returns the causes that the operators have read on the way.
 pub(crate) fn follow(cluster: &mut Cluster, node: usize, finding: &Finding) -> String {
-    let Finding { key, cause, step, .. } = finding;
-    let mut causes = cause.clone();
-    let is_call = *key == Subject::Standstill && step.starts_with("Call");
-    if !is_call && !step.starts_with("Ask operator") {
-        act(&mut cluster.world, node, step);
-        return causes;
-    }
-    let is_named = |peer: &usize| cause.to_lowercase().contains(&format!("operator {peer} "));
-    for peer in (0..cluster.world.settings.nodes).filter(is_named) {
-        if cluster.running().contains(&peer) && (is_call || step.contains("`phalanx status`")) {
-            let own = cluster.verdict(peer).troubles.first().cloned().unwrap_or_default();
-            causes.push_str(&format!(" {}", own.cause));
-            act(&mut cluster.world, peer, &own.step);
-        } else if is_call {
-            start_and_connect(&mut cluster.world, peer);
+    let mut causes = finding.cause.clone();
+    let is_named = |peer: &usize| finding.cause.to_lowercase().contains(&format!("operator {peer} "));
+    let named = (0..cluster.world.settings.nodes).filter(is_named);
+
+    match finding.action {
+        Step::AskToStart(_) => named.for_each(|peer| act(cluster, peer, finding)),
+        Step::CallOperators | Step::AskForStatus(_) | Step::AskForStatusInSplit(_) | Step::AskToSign(_) => {
+            for peer in named {
+                if cluster.running().contains(&peer) {
+                    let own = cluster.verdict(peer).troubles.first().cloned().unwrap_or_default();
+                    causes.push_str(&format!(" {}", own.cause));
+                    act(cluster, peer, &own);
+                } else if finding.action == Step::CallOperators {
+                    start_and_connect(&mut cluster.world, peer);
+                }
+            }
         }
-        act(&mut cluster.world, peer, step);
+        _ => act(cluster, node, finding),
     }
     causes
 }

@@ -1,12 +1,12 @@
-//! The four rules that hold for every situation. The simulator also checks after each event that nothing slashable is signed.
+//! The five rules that hold for every situation. The simulator also checks after each event that nothing slashable is signed.
 
 use std::collections::BTreeMap;
 
-use diagnosis::status::{Level, Verdict};
+use diagnosis::status::{Level, Subject, Verdict};
 use duty::ConsensusRules;
 use sim::world::{Settings, World};
 
-use crate::cluster::{Cluster, EPOCH};
+use crate::cluster::Cluster;
 use crate::operator::follow;
 
 /// These can get validators slashed, or lose a node's ledger, if they are run without need.
@@ -14,6 +14,18 @@ const DANGEROUS: [&str; 4] = ["slashing resume", "--trust-ledger", "phalanx rest
 
 pub(crate) fn usual() -> Settings {
     Settings { rules: ConsensusRules::FAST, ..Settings::default() }
+}
+
+/// One validator among a million. It attests every 6.4 minutes, and proposes only where a test says.
+pub(crate) fn home_staker() -> Settings {
+    Settings {
+        validators: 1,
+        slots_per_epoch: 32,
+        propose_every: 0,
+        sync_members: 0,
+        committee_length: 490,
+        ..usual()
+    }
 }
 
 /// A cluster whose verdicts are compared with its chain in every slot.
@@ -31,9 +43,13 @@ impl Trial {
     /// A cluster that has run until its start explains nothing any more.
     pub(crate) fn settled(settings: Settings) -> Result<Trial, String> {
         let mut trial = Trial::new(settings);
-        trial.run(3 * EPOCH)?;
+        trial.run(3 * trial.epoch())?;
         trial.require_good()?;
         Ok(trial)
+    }
+
+    pub(crate) fn epoch(&self) -> u64 {
+        self.cluster.world.spec.slots_per_epoch
     }
 
     /// Rule 1: no loss lasts two epochs under a good verdict, at any node.
@@ -45,7 +61,9 @@ impl Trial {
             for node in self.cluster.running() {
                 if self.cluster.verdict(node).level != Level::Good {
                     self.untold_since.remove(&node);
-                } else if has_lost && slot + 1 >= *self.untold_since.entry(node).or_insert(slot) + 2 * EPOCH {
+                } else if has_lost
+                    && slot + 1 >= *self.untold_since.entry(node).or_insert(slot) + 2 * self.epoch()
+                {
                     return Err(format!("node {node} has a good verdict after two epochs of losses"));
                 }
             }
@@ -69,7 +87,7 @@ impl Trial {
                 return Err(format!("node {node} reads \"{causes}\" under \"{}\"", first.title));
             }
         }
-        self.run(5 * EPOCH)?;
+        self.run(5 * self.epoch())?;
         self.require_good().map_err(|why| format!("after \"{}\", {why}", verdicts[0].troubles[0].step))
     }
 
@@ -77,10 +95,28 @@ impl Trial {
     pub(crate) fn require_calm(&mut self, steps: &[fn(&mut World)]) -> Result<(), String> {
         for step in steps {
             step(&mut self.cluster.world);
-            self.run_calmly(2 * EPOCH)?;
+            self.run_calmly(2 * self.epoch())?;
         }
-        self.run_calmly(3 * EPOCH)?;
+        self.run_calmly(3 * self.epoch())?;
         self.require_good()
+    }
+
+    /// Rule 5: while a planted fault remains, its finding remains, also after a restart and after a month.
+    pub(crate) fn require_memory(&mut self, readers: &[usize], subject: Subject) -> Result<(), String> {
+        for (when, days) in [("after a restart", 0), ("after a month", 30)] {
+            let nodes = self.cluster.running();
+            let world = &mut self.cluster.world;
+            nodes.iter().for_each(|node| world.crash(*node));
+            world.run_until(world.now.plus_ms(days * 86_400_000));
+            nodes.iter().for_each(|node| world.start(*node));
+
+            self.untold_since.clear();
+            self.run(4 * self.epoch())?;
+            if let Some(node) = readers.iter().find(|node| !self.cluster.verdict(**node).has(subject)) {
+                return Err(format!("{when}, node {node} has forgotten {subject:?}"));
+            }
+        }
+        Ok(())
     }
 
     fn run_calmly(&mut self, slots: u64) -> Result<(), String> {
@@ -97,7 +133,7 @@ impl Trial {
         Ok(())
     }
 
-    fn require_good(&self) -> Result<(), String> {
+    pub(crate) fn require_good(&self) -> Result<(), String> {
         for node in self.cluster.running() {
             let Verdict { level, title, advice, .. } = self.cluster.verdict(node);
             if level != Level::Good {
@@ -105,7 +141,7 @@ impl Trial {
             }
         }
         let now = self.cluster.world.slot().0;
-        match (now - EPOCH..now).find(|slot| self.cluster.has_lost(*slot)) {
+        match (now - self.epoch()..now).find(|slot| self.cluster.has_lost(*slot)) {
             Some(slot) => Err(format!("a duty of slot {slot} is lost")),
             None => Ok(()),
         }

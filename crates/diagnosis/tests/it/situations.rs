@@ -8,9 +8,9 @@ use sim::world::client::Client;
 use sim::world::{BeaconSetup, Disk, EndpointFault, Settings, World};
 
 use crate::cluster::EPOCH;
-use crate::rules::{Trial, usual};
+use crate::rules::{Trial, home_staker, usual};
 
-const ALL: &[usize] = &[0, 1, 2, 3];
+pub(crate) const ALL: &[usize] = &[0, 1, 2, 3];
 
 /// What can fail at an operator whose node still runs and is connected, with words of the cause that this operator has to read.
 const AT_AN_OPERATOR: [(Fault, &str); 12] = [
@@ -59,12 +59,12 @@ impl Situation {
         for node in self.at {
             assert!(trial.cluster.world.inject_fault(self.fault, *node), "{:?} changes nothing", self.fault);
         }
-        trial.run(self.epochs * EPOCH)?;
+        trial.run(self.epochs * trial.epoch())?;
         trial.require_remedy(self.readers, self.party, self.cause)
     }
 }
 
-fn assert_all(results: impl IntoIterator<Item = (String, Result<(), String>)>) {
+pub(crate) fn assert_all(results: impl IntoIterator<Item = (String, Result<(), String>)>) {
     let failures: Vec<String> =
         results.into_iter().filter_map(|(name, result)| Some(format!("{name}: {}", result.err()?))).collect();
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
@@ -88,6 +88,15 @@ fn a_fault_at_this_operator_is_named() {
 #[ignore = "takes over five seconds"]
 fn a_fault_at_one_peer_leads_to_that_peer() {
     assert_diagnosed(AT_AN_OPERATOR.map(|(fault, cause)| of_peers(fault, &[1], cause)));
+}
+
+#[test]
+#[ignore = "takes over five seconds"]
+fn the_same_faults_are_named_with_one_validator() {
+    let situations = AT_AN_OPERATOR
+        .into_iter()
+        .flat_map(|(fault, cause)| [own(fault, &[0], cause), of_peers(fault, &[1, 2], cause)]);
+    assert_diagnosed(situations.map(|situation| Situation { settings: home_staker(), ..situation }));
 }
 
 #[test]

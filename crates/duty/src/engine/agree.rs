@@ -14,8 +14,8 @@ use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{
-    ConsensusMessage, Content, Duty, DutyFault, DutyKind, LeaderShare, Notice, Output, PeerMessage, Reason,
-    To, Value,
+    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Lead, Notice, Output, PeerMessage, Reason, To,
+    Value,
 };
 
 impl Engine {
@@ -343,8 +343,8 @@ impl Engine {
         self.report_withheld_values(duty, value, out);
         self.remember_round_timeout(duty, round);
         if duty.kind == DutyKind::Proposer {
-            if let Some(share) = self.count_block(duty, value) {
-                out.push(Output::Notice(Notice::SkewedShare(share)));
+            if let Some(lead) = self.lead_of(duty, value) {
+                out.push(Output::Notice(Notice::BlockLed { duty, lead }));
             }
             if let Some(leader) = self.agreement(duty).values.author(&value) {
                 out.push(Output::Notice(Notice::BlockChosen { duty, leader }));
@@ -361,14 +361,19 @@ impl Engine {
         self.plan_value_request(duty, value);
     }
 
-    /// Counts a decided block for the node that proposed it first. A block whose proposal this node has not seen is left out.
-    fn count_block(&mut self, duty: Duty, value: Hash) -> Option<LeaderShare> {
+    /// Who has led a decided block. `None` if this node has not seen its proposal.
+    fn lead_of(&self, duty: Duty, value: Hash) -> Option<Lead> {
         let agreement = self.duties.agreement(&duty)?;
         let leader = agreement.values.proposer(&value)?;
         let rounds = (1..=self.config.peers as u64).filter_map(Round::new);
         let is_able = |node: &PeerIndex| *node == leader || self.is_present(*node, duty, agreement);
         let turn = rounds.map(|round| agreement.leader_of(round)).find(is_able)?;
-        self.leader_shares.count(turn, leader)
+        Some(Lead { turn, leader })
+    }
+
+    /// Whether the value is a block that the cluster would refuse for its fee recipient.
+    pub fn pays_other_address(&self, duty: Duty, content: &Content) -> bool {
+        self.check_without_beacon_node(duty, content) == Err(Reason::WrongFeeRecipient)
     }
 
     /// The checks of a value that need no beacon node.

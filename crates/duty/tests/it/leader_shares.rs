@@ -56,9 +56,15 @@ fn blocks_by_builder(world: &mut World) -> Vec<usize> {
 }
 
 fn warnings(world: &World, node: usize) -> Vec<LeaderShare> {
-    let share =
-        |(_, notice): &(_, Notice)| if let Notice::SkewedShare(share) = notice { Some(*share) } else { None };
-    world.nodes[node].notices.iter().filter_map(share).collect()
+    let mut leads = Vec::new();
+    let mut warnings = Vec::new();
+    for (_, notice) in &world.nodes[node].notices {
+        if let Notice::BlockLed { lead, .. } = notice {
+            leads.insert(0, *lead);
+            warnings.extend(LeaderShare::if_skewed(&leads));
+        }
+    }
+    warnings
 }
 
 /// Nodes that are 20 ms apart and take builders' blocks. The last one is so much farther from all.

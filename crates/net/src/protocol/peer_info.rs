@@ -52,6 +52,7 @@ impl LocalPeerInfo {
             last_fork_epoch: None,
             sole_relays: Vec::new(),
             gloas_gaps: 0,
+            repaired_slot: None,
             release: about.version.clone(),
         };
         LocalPeerInfo(Arc::new(Mutex::new(info)))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use beacon::api::payment::Terms;
 use beacon::client::{Client, ProducedBlock};
-use diagnosis::facts::LostBids;
+use diagnosis::attempts::LostBids;
 use duty::chain::BIDS_PATIENCE_MS;
 use duty::{Duty, DutyKind, Head, HeadPayload, Input};
 use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot};
@@ -144,7 +144,7 @@ impl ChainClient {
     }
 
     fn note_bids(&self, slot: Slot, lost: Option<LostBids>) {
-        self.config.status.update(|state| state.builders.note_request(slot, lost));
+        self.config.status.update(|state| state.note_bids(slot, lost));
     }
 
     /// The block of the first request, or else that of the second one, which is made only when it is needed.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use change::{Board, Content, Entry, Id, State};
 use diagnosis::risk::{Risk, StoredFile};
-use diagnosis::status::{Change, ChangeKind};
+use diagnosis::status::{Change, ChangeKind, ChangeStage};
 use qbft::PeerIndex;
 use store::clock::unix_now;
 
@@ -89,6 +89,11 @@ impl Report {
             title: entry.content().title(),
             author: name(entry.author),
             state: progress.map_or_else(|| entry.state_text(now), |progress| format!("approved; {progress}")),
+            stage: match state {
+                State::Open => ChangeStage::Approvals,
+                State::Agreed if entry.content().recipient().is_some() => ChangeStage::Collection,
+                _ => ChangeStage::Other,
+            },
             restarts_nodes: is_under_way,
             is_closed: progress.is_none() && !matches!(state, State::Open | State::Agreed),
             waits_for_me: board.waits_for_me(entry, now),

@@ -213,12 +213,14 @@ impl FeeCheck {
             ),
         }
         self.chain.config.metrics.upstream.block_fee(fee.outcome);
-        self.chain.config.status.add_fee(fee.clone());
+
         let file = self.file.clone();
+        let stored = fee.clone();
         // The collector of earnings tells the operator if the file fails.
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.store_fee(block, &fee)).await {
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.store_fee(block, &stored)).await {
             tracing::debug!(topic = "tracker", slot, %error, "cannot store the check of the block's fees");
         }
+        self.chain.config.status.add_fee(fee);
     }
 }
 

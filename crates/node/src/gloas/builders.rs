@@ -1,6 +1,6 @@
 //! Tests whether the cluster's builders have valid keys, answer, and win blocks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use cluster::builders::{BUILDERS_MAX, Builder};
@@ -21,7 +21,7 @@ const BLOCKS_WITHOUT_WINNER: usize = 8;
 /// average is then named by chance in less than 2 % of the cases.
 const BLOCKS_PER_BUILDER: usize = 16;
 
-const KEPT_BLOCKS: usize = BLOCKS_PER_BUILDER * BUILDERS_MAX;
+const JUDGED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
 
 /// The domains that no real host has (RFC 2606). Local chains play builders under such names.
 const MADE_UP_DOMAINS: [&str; 5] = [".example", ".invalid", ".example.com", ".example.net", ".example.org"];
@@ -76,41 +76,41 @@ fn is_loopback(address: &Url) -> bool {
 }
 
 /// Follows who has won the cluster's blocks under the present list, also before this start. Never returns.
-pub(super) async fn watch_wins(chain: &ChainClient, stored: Vec<Fee>) {
+pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let config = &chain.config;
     let started = unix_now();
     let mut list = config.builders.list();
     let mut since = list.timestamp.max(gloas::begins(&config.spec).unwrap_or(0));
-    let mut blocks: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
+    let mut judged = None;
     loop {
         chain.quiet_moment().await;
         if list != config.builders.list() {
             list = config.builders.list();
             since = since.max(unix_now());
         }
-        blocks.extend(config.status.earnings.fees().into_iter().map(|fee| (fee.slot, fee)));
-        // A block that no beacon node has shown names no address, and its winner is unknown.
-        blocks.retain(|_, fee| fee.time >= since && fee.named_address.is_some());
-        while blocks.len() > KEPT_BLOCKS {
-            blocks.pop_first();
+        let news =
+            Some((since, config.status.earnings.fees().into_iter().next(), config.client.chosen_builders()));
+        if judged == news {
+            continue;
         }
+        judged = news;
+
+        // A block that no beacon node has shown names no address, and its winner is unknown.
+        let mut blocks = stored_fees(history.clone(), JUDGED_BLOCKS).await;
+        blocks.retain(|fee| fee.time >= since && fee.named_address.is_some());
         let mut listed = list.with_own(&config.builders.own);
         listed.truncate(list.builders.len());
-        let wins = Wins {
-            blocks: blocks.values().rev().collect(),
-            started,
-            chosen: config.client.chosen_builders(),
-        };
+        let wins = Wins { blocks: blocks.iter().collect(), started, chosen: config.client.chosen_builders() };
         config.status.note_gloas_gaps(GloasTest::BuilderWins, wins.gap(&listed).as_slice());
     }
 }
 
 /// The collector of earnings tells the operator if the file fails.
-pub(super) async fn stored_fees(path: PathBuf) -> Vec<Fee> {
+pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     if !path.exists() {
         return Vec::new();
     }
-    let read = move || Reader::open(&path, unix_now())?.latest_fees(u32::MAX);
+    let read = move || Reader::open(&path, unix_now())?.latest_fees(most);
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 

@@ -3,10 +3,11 @@
 use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;
 use cluster::GroupKey;
+use diagnosis::attempts::{Party, Work};
 use diagnosis::gloas::{Gap, first_epoch};
 use diagnosis::observations::GloasTest;
 use diagnosis::validator_status::Stage;
-use duty::EpochDuties;
+use duty::{DutyKind, EpochDuties};
 use eth::{
     BuilderRequestAuth, Epoch, Fork, ProposerPreferences, Slot, ValidatorIndex, ValidatorRegistration,
 };
@@ -36,13 +37,22 @@ pub(super) async fn watch(chain: &ChainClient) {
         let builders = chain.config.builders.asked();
         let mut evidence = chain.state.client_evidence.lock();
         let has_client = evidence.has_sent_settings || status.read(|state| state.signers.is_none());
-        evidence.close_proposals(now, &builders, |slot, key| {
+        let proposal = evidence.close_proposals(now, &builders, |slot, key| {
             // A client does not repeat what it has sent before the node's restart.
             let earliest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(EPOCHS_AHEAD)));
             has_client
                 && !status.read(|state| state.signs_for(key))
                 && started.0 <= spec.slot_start_ns(earliest)
         });
+        if let Some((slot, gaps)) = proposal {
+            status.note_gloas_attempt(
+                Party::ValidatorClient,
+                Work::Duty(DutyKind::ProposerPreferences),
+                slot,
+                gaps,
+            );
+        }
+
         let mut gaps = evidence.gaps(now, spec.slots_per_epoch);
         let is_unseen = has_client && !evidence.has_sent_settings;
         let is_silent = is_unseen && active_slots > SILENT_EPOCHS * spec.slots_per_epoch;

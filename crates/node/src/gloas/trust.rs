@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::builders::Builder;
 use cluster::words::eth;
-use diagnosis::facts::{FeeLoss, LostFee};
+use diagnosis::facts::BrokenTrust;
 use earnings::{Fee, FeeOutcome};
 
 use crate::chain::ChainClient;
@@ -24,7 +24,7 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
 }
 
 /// The latest block that has paid less than the cluster would still rely on.
-fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<LostFee> {
+fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
     // Builders that share a key need the same trust.
@@ -37,8 +37,7 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<LostFe
         command.push_str(&format!(" '{}'", argument(builder, trusted_gwei)));
     }
 
-    let loss = FeeLoss::BrokenTrust { builder: latest.builder.clone()?, command };
-    Some(LostFee { slot: eth::Slot(latest.slot), loss, leader: None })
+    Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
 /// A missing payload does not count, because the cluster's own block may have come too late.
@@ -84,10 +83,10 @@ mod tests {
         }
     }
 
-    fn breach(outcome: FeeOutcome, listed: &[Builder]) -> Option<FeeLoss> {
+    fn breach(outcome: FeeOutcome, listed: &[Builder]) -> Option<BrokenTrust> {
         let fee =
             Fee { outcome, builder: Some("a".to_owned()), promise_paid_gwei: Some(5), ..Fee::default() };
-        latest_breach(&[(9, fee)].into(), listed).map(|lost| lost.loss)
+        latest_breach(&[(9, fee)].into(), listed)
     }
 
     #[test]
@@ -113,7 +112,7 @@ mod tests {
         );
         assert_eq!(
             breach(FeeOutcome::Underpaid, &listed),
-            Some(FeeLoss::BrokenTrust { builder: "a".to_owned(), command })
+            Some(BrokenTrust { slot: eth::Slot(0), builder: "a".to_owned(), command })
         );
     }
 }

@@ -23,6 +23,9 @@ impl Runtime {
                 self.tasks.spawn(self.parts.chain.clone().resolve(epoch, self.result_sender.clone()));
             }
             Output::Fetch { duty, what, head, source } => {
+                self.parts
+                    .status
+                    .update(|state| state.note_fetch(duty, source, self.parts.clock.now(), &self.parts.spec));
                 let chain =
                     self.parts.chain.until(self.expiry(duty)).reporting_to(self.result_sender.clone());
                 self.spawn(|_| chain.fetch(duty, what, head, source))

@@ -62,6 +62,9 @@ impl Runtime {
         self.parts.host.set_able(is_able);
         let gloas_gaps = self.parts.status.read(|state| state.gloas_gaps());
         self.parts.host.set_gloas_gaps(GapKinds::of(&gloas_gaps).0);
+        let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
+        self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
+
         let is_unable = self.cannot_use_shares();
         self.parts.heard.update(self.parts.me, |own| own.is_unable = is_unable);
     }

@@ -20,9 +20,18 @@ pub(super) async fn watch(
     changed: impl Fn(),
 ) {
     let mut known = None;
+    let mut has_failed_before = false;
     loop {
         let listed = signer.refresh().await;
         status.note_risk(Risk::RemoteSigner(position), listed.is_err());
+        // One lost request must not make the peers stop counting on this node.
+        if listed.is_ok() {
+            status.update(|state| state.silent_signers.remove(&signer.name()));
+        } else if has_failed_before {
+            status.update(|state| state.silent_signers.insert(signer.name()));
+        }
+        has_failed_before = listed.is_err();
+
         let validators = signer.validators();
         if let Err(why) = &listed {
             tracing::error!(topic = "sign", reason = why.code(), %why, "a remote signer cannot be used");

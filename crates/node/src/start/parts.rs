@@ -209,6 +209,11 @@ impl Parts<'_> {
         tasks.spawn("the task that publishes complete exits", chain.clone().watch_exits());
         tasks.spawn("the task that follows the gas limit schedule", chain.clone().watch_gas_limit_schedule());
         tasks.spawn("the task that follows the validators' stages", chain.clone().watch_validators(lock));
+        let identity = settings::identity(self.config, &self.membership);
+        tasks.spawn(
+            "the task that remembers failures",
+            status::attempts::keep(chain.clone(), identity, self.membership.me, self.config.data.clone()),
+        );
         let turns = chain.clone();
         tasks.spawn(
             "the task that follows the fork schedule",
@@ -226,6 +231,8 @@ impl Parts<'_> {
             .boxed()
             .shared();
         tasks.spawn("the task that checks the fees of blocks", trusted.clone().then(|()| fee_check.run()));
+        let block_log = collector.block_log();
+        tasks.spawn("the task that stores the steps of blocks", trusted.clone().then(|()| block_log.run()));
         let history = collector.history_path();
         let trusted_history = trusted.clone().map(|()| history);
         tasks.spawn(

@@ -1,9 +1,12 @@
 //! `phalanx check`.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use cluster::words::count;
-use setup::check::{Confinement, Finding, Verdict};
+use diagnosis::probes::member::Confinement;
+use diagnosis::status::{Finding, Level, Subject};
+use serde::Serialize;
 
 use crate::arguments::Check;
 use crate::environment::runtime;
@@ -33,11 +36,9 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         findings.extend(exit_files);
         findings
     };
-    match arguments.json {
-        true => terminal::say(&serde_json::to_string_pretty(&findings)?)?,
-        false => terminal::say(&page(&findings))?,
-    }
-    let is_wrong = findings.iter().any(|finding| finding.verdict > Verdict::Poor);
+
+    terminal::say(&if arguments.json { json(&findings)? } else { page(&findings) })?;
+    let is_wrong = findings.iter().any(|finding| finding.level == Level::Wrong);
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
@@ -80,30 +81,71 @@ fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Conf
     }
 }
 
-/// The verdict, what is good, and last what needs a hand: there it does not scroll away.
-fn page(findings: &[Finding]) -> String {
-    let graded = |verdict| findings.iter().filter(move |finding| finding.verdict == verdict);
-    let (faults, warnings) =
-        (graded(Verdict::Wrong).count(), count(graded(Verdict::Poor).count(), "warning"));
-    let title = match findings.iter().map(|finding| finding.verdict).max() {
-        Some(Verdict::Wrong) => format!("Something is wrong: {} and {warnings}", count(faults, "fault")),
-        Some(Verdict::Starting) => format!("The node is starting: no fault and {warnings}"),
-        Some(Verdict::Poor) => format!("{warnings} below can cost duties or money"),
-        Some(Verdict::Good) | None => "All is well".to_owned(),
-    };
-    let parts = [Verdict::Good, Verdict::Poor, Verdict::Starting, Verdict::Wrong]
-        .map(|verdict| graded(verdict).map(line).collect::<Vec<_>>().join("\n"));
-    [title].into_iter().chain(parts).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
+fn json(findings: &[Finding]) -> serde_json::Result<String> {
+    #[derive(Serialize)]
+    struct Entry<'a> {
+        subject: &'a str,
+        verdict: Level,
+        text: &'a str,
+    }
+
+    let entries = findings.iter().map(|it| Entry { subject: &it.title, verdict: it.level, text: &it.remedy });
+    serde_json::to_string_pretty(&entries.collect::<Vec<_>>())
 }
 
-fn line(Finding { subject, verdict, text, .. }: &Finding) -> String {
-    let verdict = match verdict {
-        Verdict::Good => "good ",
-        Verdict::Poor => "poor ",
-        Verdict::Starting => "wait ",
-        Verdict::Wrong => "WRONG",
+/// The parts of the page. What needs a hand comes last, where it does not scroll away.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Section {
+    Good,
+    Untested,
+    Poor,
+    Starting,
+    Wrong,
+}
+
+impl Section {
+    fn of(finding: &Finding) -> Section {
+        match (finding.key, finding.level) {
+            (Subject::Untested, _) => Section::Untested,
+            (Subject::Starting, _) => Section::Starting,
+            (_, Level::Good) => Section::Good,
+            (_, Level::Poor) => Section::Poor,
+            (_, Level::Wrong) => Section::Wrong,
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Section::Good => "good ",
+            Section::Untested => "note ",
+            Section::Poor => "poor ",
+            Section::Starting => "wait ",
+            Section::Wrong => "WRONG",
+        }
+    }
+}
+
+fn page(findings: &[Finding]) -> String {
+    let mut sections: BTreeMap<Section, Vec<String>> = BTreeMap::new();
+    for finding in findings {
+        let section = Section::of(finding);
+        let line = format!("{}  {}: {}", section.label(), finding.title, finding.remedy);
+        sections.entry(section).or_default().push(terminal::one_line(&line));
+    }
+
+    let warnings = count(sections.get(&Section::Poor).map_or(0, Vec::len), "warning");
+    let title = match sections.last_key_value() {
+        Some((Section::Wrong, faults)) => {
+            format!("Something is wrong: {} and {warnings}", count(faults.len(), "fault"))
+        }
+        Some((Section::Starting, _)) => format!("The node is starting: no fault and {warnings}"),
+        Some((Section::Poor, _)) => format!("{warnings} below can cost duties or money"),
+        Some((Section::Good | Section::Untested, _)) | None => "All is well".to_owned(),
     };
-    terminal::one_line(&format!("{verdict}  {subject}: {text}"))
+
+    let mut parts = vec![title];
+    parts.extend(sections.values().map(|lines| lines.join("\n")));
+    parts.join("\n\n")
 }
 
 #[cfg(test)]
@@ -113,16 +155,18 @@ mod tests {
     #[test]
     fn the_verdict_comes_first_and_the_problems_last() {
         let findings = [
-            ("clock", Verdict::Wrong),
-            ("port", Verdict::Poor),
-            ("disk", Verdict::Good),
-            ("spec", Verdict::Good),
+            ("clock", Subject::Probe, Level::Wrong),
+            ("port", Subject::Probe, Level::Poor),
+            ("next block", Subject::Untested, Level::Good),
+            ("disk", Subject::Probe, Level::Good),
+            ("spec", Subject::Probe, Level::Good),
         ]
-        .map(|(subject, verdict)| Finding {
-            gloas_gap: None,
-            subject: subject.to_owned(),
-            verdict,
-            text: "seen".to_owned(),
+        .map(|(title, key, level)| Finding {
+            title: title.to_owned(),
+            key,
+            level,
+            remedy: "seen".to_owned(),
+            ..Finding::default()
         });
         assert_eq!(
             page(&findings),
@@ -131,11 +175,17 @@ mod tests {
 good   disk: seen
 good   spec: seen
 
+note   next block: seen
+
 poor   port: seen
 
 WRONG  clock: seen"
         );
         assert!(page(&findings[1..]).starts_with("1 warning below can cost duties or money\n"));
-        assert_eq!(page(&findings[3..]), "All is well\n\ngood   spec: seen");
+        assert!(page(&findings[2..]).starts_with("All is well\n"));
+        assert_eq!(
+            json(&findings[..1]).expect("JSON"),
+            "[\n  {\n    \"subject\": \"clock\",\n    \"verdict\": \"wrong\",\n    \"text\": \"seen\"\n  }\n]"
+        );
     }
 }

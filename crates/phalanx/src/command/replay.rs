@@ -16,6 +16,9 @@ use self::causes::Causes;
 use crate::arguments::Replay;
 use crate::terminal;
 
+/// How many lost blocks are shown. `phalanx report --json` has all.
+const SHOWN_BLOCKS: usize = 10;
+
 /// What to show.
 struct Filter {
     duty: Option<Duty>,
@@ -26,16 +29,26 @@ struct Filter {
 pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     let filter = Filter { duty: arguments.duty.as_deref().map(duty).transpose()?, missed: arguments.missed };
     let path = arguments.path.clone().unwrap_or_else(|| arguments.node.data().path(store::names::RECORD));
-    let files = files(&path)?;
-    if files.is_empty() {
-        bail!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
-    }
-    // An intruder in the node may have written the recordings.
+    let history = arguments.node.data().path(store::names::EARNINGS);
+    let reads_history =
+        filter.missed && filter.duty.is_none() && arguments.path.is_none() && history.exists();
+    let files = if reads_history && !path.exists() { Vec::new() } else { files(&path)? };
+
+    // An intruder in the node may have written these files. SQLite writes to the history when it undoes an interrupted change.
     let whole: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
+    let writable = if reads_history { earnings::files(&history) } else { Vec::new() };
     confinement::confine_if_supported(|path| {
+        if writable.iter().any(|file| file == path) {
+            return Some(confinement::Right::Write);
+        }
         if whole.iter().any(|file| file == path) { Some(confinement::Right::Read) } else { None }
     })?;
-    let mut others = files.len() - 1;
+
+    let lost_blocks = if reads_history { lost_blocks(&history) } else { Vec::new() };
+    if files.is_empty() && lost_blocks.is_empty() {
+        bail!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
+    }
+    let mut others = files.len().saturating_sub(1);
     let mut steps = 0_u64;
     let mut causes = Causes::default();
     for file in files {
@@ -58,9 +71,25 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         }
         result?;
     }
-    causes.lines().iter().try_for_each(|line| terminal::say(line))?;
+    causes.lines().iter().chain(&lost_blocks).try_for_each(|line| terminal::say(line))?;
     eprintln!("{steps} steps");
     Ok(ExitCode::SUCCESS)
+}
+
+/// The steps of the latest lost blocks. The history keeps them for a year, and a recording only for hours.
+fn lost_blocks(history: &std::path::Path) -> Vec<String> {
+    let read = earnings::Reader::open(history, store::clock::unix_now())
+        .and_then(|reader| reader.steps_of_lost_blocks());
+    let blocks = read.unwrap_or_else(|error| {
+        eprintln!("left out: {}: {error}", history.display());
+        Vec::new()
+    });
+    blocks
+        .iter()
+        .take(SHOWN_BLOCKS)
+        .rev()
+        .map(|steps| format!("The block of slot {} was lost.\n  {}", steps.slot, steps.text()))
+        .collect()
 }
 
 /// Reads `SLOT/KIND`.
@@ -295,8 +324,8 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         Notice::ValueMissing { duty, senders, .. } => {
             format!("{duty}: a value has not arrived; asked in vain: {}", peers(senders))
         }
-        Notice::SkewedShare(duty::LeaderShare { leader, led, turns, blocks }) => {
-            format!("peer {} has led {led} of the last {blocks} blocks, and had {turns} turns", leader.0)
+        Notice::BlockLed { duty, lead } => {
+            format!("{duty}: peer {} has led in the turn of peer {}", lead.leader.0, lead.turn.0)
         }
         Notice::BlockCopied { duty, to } => {
             format!("{duty}: peers lack the block, and peer {} gets a copy", to.0)

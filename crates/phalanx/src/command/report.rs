@@ -191,6 +191,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         proposals.collect(),
         Some("proposals"),
     ));
+    sections.push(missed_blocks(report));
     sections.push(bids_from_stake(report));
     sections.push(promises(report));
     sections.push(losses(report));
@@ -264,6 +265,15 @@ fn fees(report: &Report) -> Vec<String> {
         lines.push(format!("  {}, unknown: {}", count(blocks, "block"), reason.text()));
     }
     lines
+}
+
+/// The way of each missed block that this node has seen.
+fn missed_blocks(report: &Report) -> Vec<String> {
+    let missed = report.proposals.iter().filter(|it| it.is_missed).filter_map(|it| it.steps.as_ref());
+    missed
+        .take(ROWS)
+        .map(|steps| format!("The block of slot {} was missed. {}", steps.slot, steps.text()))
+        .collect()
 }
 
 /// What the chain has taken from each builder's stake for the fee recipient, the largest sum first.

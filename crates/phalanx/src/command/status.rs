@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::OperatorName;
 use cluster::words::count;
+use diagnosis::attempts::Attempt;
 use diagnosis::status::{
     BeaconNodes, Change, DutyStatus, Finding, NodeState, NodeStatus, NodeVerdict, OperatorClients, Outcome,
     Peer,
@@ -34,6 +35,10 @@ const MAX_CAUSES: usize = 6;
 
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties, and no stop lies ahead of it.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
+    if let Some(slot) = arguments.dismiss {
+        return dismiss(&arguments.node, eth::Slot(slot));
+    }
+
     let address = arguments.running.monitoring_address;
     let known_cause = why_no_status(&arguments.node);
     // An intruder in the node may have written its answer.
@@ -57,6 +62,24 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     } else {
         ExitCode::FAILURE
     })
+}
+
+/// Ends the failures of a slot. The node need not run.
+fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
+    node.lock()?;
+    let data = node.data();
+    let attempts: Vec<Attempt> = store::attempts::read(&data)?;
+    let has_failed = attempts.iter().any(|attempt| attempt.slot == slot && attempt.fault.is_some());
+    anyhow::ensure!(
+        has_failed || store::attempts::dismissed(&data).contains(&slot),
+        "this node remembers no failure of slot {slot}. Run `phalanx status`, which names the slot of each failure"
+    );
+
+    store::attempts::dismiss(&data, slot)?;
+    terminal::say(&format!(
+        "The failures of slot {slot} are dismissed. Only the next such duty can show that their cause is gone."
+    ))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Explains why the node has no status, if its files show that it has left its cluster or has not begun yet.

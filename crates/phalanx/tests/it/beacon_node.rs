@@ -23,6 +23,9 @@ pub(crate) const TOO_EARLY: &str = "2";
 /// With this after its URL, a mock has a head that is 20 slots old, and still calls itself synced.
 pub(crate) const BEHIND: &str = "/behind";
 
+/// With this after its URL, a mock is behind a proxy that takes requests of up to 1 MiB.
+pub(crate) const LIMITED: &str = "/limited";
+
 /// The state of a mock.
 struct World {
     genesis: Genesis,
@@ -161,6 +164,11 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
     let told = world.told.lock().expect("no test panics here").clone();
     let spec = told.unwrap_or_else(|| Spec { genesis: world.genesis, ..hoodi() });
     let genesis = spec.genesis;
+    let path = match path.strip_prefix(LIMITED) {
+        Some(_) if body.len() > 1 << 20 => return ("413 Request Entity Too Large", String::new()),
+        Some(path) => path,
+        None => path,
+    };
     let (path, lag) = path.strip_prefix(BEHIND).map_or((path, 0), |path| (path, 20));
     let slot = current_slot() - lag;
     let data = match path {

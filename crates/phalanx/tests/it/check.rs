@@ -113,6 +113,17 @@ fn a_beacon_node_that_is_behind_another_is_wrong_although_it_calls_itself_synced
 }
 
 #[test]
+fn the_way_of_a_block_is_tried_as_far_as_that_does_no_harm() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [limited, open] = [HOODI; 2].map(beacon_node::start);
+    let endpoints = format!("--beacon-node-endpoints={limited}{},{open}", beacon_node::LIMITED);
+    Report::of_machine(place.path(), &[&endpoints])
+        .says(&format!("proposals at {limited}/"), "poor", "Raise the limit")
+        .says(&format!("proposals at {open}"), "good", "takes a request")
+        .says("next block", "good", "untested");
+}
+
+#[test]
 fn what_cannot_sign_is_wrong() {
     let (_place, cluster) = create(&["--num-validators=2"]);
     let (node, own) = (cluster.join("node0"), ["--validator-keys-dir=validator_keys"]);

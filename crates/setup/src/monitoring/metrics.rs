@@ -7,73 +7,38 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use diagnosis::Readiness;
+use diagnosis::probes::running_node::{NodeMetrics, Pings};
 use https::web;
 
 /// Longest page of metrics.
 const MAX_BYTES: usize = 64 << 20;
 
-/// What a running node knows about itself and its peers. Nodes are named as in the metrics.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct NodeFacts {
-    /// The number of the node's [`Readiness`]. A later release may have numbers that this one lacks.
-    readiness: Option<i64>,
-    /// Whether a peer has reached the node's port from outside.
-    pub(crate) is_reached_from_outside: bool,
-    /// Whether the node's network code is confined. `None` for a release without confinement.
-    pub(crate) is_confined: Option<bool>,
-    /// The results of the pings to each peer.
-    pub(crate) pings: BTreeMap<String, Pings>,
-    /// The settings of `--builder-api` that occur in the cluster.
-    pub(crate) builder_settings: Vec<bool>,
-    /// The peers that speak only Charon's protocol. `None` if the node itself speaks only that protocol.
-    pub(crate) old_peers: Option<Vec<String>>,
-    /// The nodes whose validator clients sign only full blocks.
-    pub(crate) full_block_nodes: Vec<String>,
+/// Asks the node at this monitoring address. Returns `None` if nothing answers there, or a node with another name.
+pub(crate) async fn fetch(address: SocketAddr, name: &str) -> Option<NodeMetrics> {
+    let page = web::get_at(address, "/metrics", MAX_BYTES).await.ok()?;
+    let page = String::from_utf8_lossy(&page);
+    if !page.contains(&format!("cluster_peer=\"{name}\"")) {
+        return None;
+    }
+    Some(read(&page))
 }
 
-/// The results of the pings to one peer.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Pings {
-    /// Whether the peer has answered the latest ping.
-    pub(crate) is_answering: bool,
-    /// The mean round trip, if the peer has ever answered.
-    pub(crate) round_trip: Option<Duration>,
-}
-
-impl NodeFacts {
-    /// Asks the node at this monitoring address. Returns `None` if nothing answers there, or a node with another name.
-    pub(crate) async fn fetch(address: SocketAddr, name: &str) -> Option<NodeFacts> {
-        let page = web::get_at(address, "/metrics", MAX_BYTES).await.ok()?;
-        let page = String::from_utf8_lossy(&page);
-        if !page.contains(&format!("cluster_peer=\"{name}\"")) {
-            return None;
-        }
-        Some(NodeFacts::of_metrics(&page))
-    }
-
-    /// Whether the node has this readiness.
-    pub(crate) fn has_readiness(&self, readiness: Readiness) -> bool {
-        self.readiness == Some(readiness as i64)
-    }
-
-    fn of_metrics(page: &str) -> NodeFacts {
-        let value = |metric| series(page, metric).next().map(|series| series.value);
-        let knows_fast_protocol = value("phalanx_fast_protocol").is_some();
-        let builder_settings = series(page, "app_peerinfo_builder_api_enabled");
-        NodeFacts {
-            readiness: value("app_monitoring_readyz").map(|number| number as i64),
-            is_reached_from_outside: value("p2p_reachability_status") == Some(1.0),
-            is_confined: value("phalanx_confined").map(|flag| flag > 0.0),
-            pings: pings(page),
-            builder_settings: builder_settings.map(|series| series.value > 0.0).collect(),
-            old_peers: if knows_fast_protocol {
-                Some(flagged_peers(page, "phalanx_peer_old_protocol"))
-            } else {
-                None
-            },
-            full_block_nodes: flagged_peers(page, "phalanx_peer_needs_full_blocks"),
-        }
+fn read(page: &str) -> NodeMetrics {
+    let value = |metric| series(page, metric).next().map(|series| series.value);
+    let knows_fast_protocol = value("phalanx_fast_protocol").is_some();
+    let builder_settings = series(page, "app_peerinfo_builder_api_enabled");
+    NodeMetrics {
+        readiness: value("app_monitoring_readyz").map(|number| number as i64),
+        is_reached_from_outside: value("p2p_reachability_status") == Some(1.0),
+        is_confined: value("phalanx_confined").map(|flag| flag > 0.0),
+        pings: pings(page),
+        builder_settings: builder_settings.map(|series| series.value > 0.0).collect(),
+        old_peers: if knows_fast_protocol {
+            Some(flagged_peers(page, "phalanx_peer_old_protocol"))
+        } else {
+            None
+        },
+        full_block_nodes: flagged_peers(page, "phalanx_peer_needs_full_blocks"),
     }
 }
 
@@ -120,6 +85,8 @@ fn pings(page: &str) -> BTreeMap<String, Pings> {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::Readiness;
+
     use super::*;
 
     #[test]
@@ -139,7 +106,7 @@ phalanx_peer_needs_full_blocks{peer="bob",cluster_peer="ann"} 1
 "#;
         let bob = Pings { is_answering: true, round_trip: Some(Duration::from_millis(250)) };
         let eve = Pings { is_answering: false, round_trip: None };
-        let expected = NodeFacts {
+        let expected = NodeMetrics {
             readiness: Some(Readiness::BeaconNodeDown as i64),
             is_reached_from_outside: true,
             is_confined: Some(false),
@@ -148,13 +115,13 @@ phalanx_peer_needs_full_blocks{peer="bob",cluster_peer="ann"} 1
             old_peers: Some(vec!["eve".to_owned()]),
             full_block_nodes: vec!["bob".to_owned()],
         };
-        assert_eq!(NodeFacts::of_metrics(page), expected);
+        assert_eq!(read(page), expected);
     }
 
     #[test]
     fn the_metrics_that_the_first_release_lacks_are_unknown() {
-        let facts = NodeFacts::of_metrics("app_monitoring_readyz 1\nphalanx_confined_later 1\n");
-        assert!(facts.has_readiness(Readiness::Ready));
+        let facts = read("app_monitoring_readyz 1\nphalanx_confined_later 1\n");
+        assert_eq!(facts.readiness, Some(Readiness::Ready as i64));
         assert_eq!((facts.is_confined, facts.old_peers), (None, None));
     }
 }

@@ -27,9 +27,6 @@ const NOBODY: PublicKeyBytes = infinity_key();
 /// Longest wait for the answer to one request of the test.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// For how long the refusal of a real request counts. The next request of its kind may be weeks away.
-const REFUSAL_COUNTS: Duration = Duration::from_secs(3_600);
-
 /// The size of the test's request for a payload. A real payload goes to the signer whole, and its JSON takes twice its bytes.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
@@ -55,60 +52,33 @@ pub enum GloasSupport {
 /// What a signer has done with earlier messages of Gloas.
 #[derive(Debug, Default)]
 pub(super) struct Experience {
-    /// The kinds whose latest real request it has refused, with the time of that refusal.
-    refused: BTreeMap<&'static str, Instant>,
-    /// The kind and time of the latest real request that was too large, unless it has signed that kind since.
-    too_large: Option<(&'static str, Instant)>,
+    /// What the latest real request of each kind has shown, until the node takes that.
+    answers: BTreeMap<&'static str, GloasSupport>,
     /// When a padded request has last come through.
     took_padding_at: Option<Instant>,
     has_signed: bool,
-    has_failed_test: bool,
 }
 
 impl Experience {
     /// Takes the status of the answer to a real request.
     pub(super) fn note(&mut self, kind: &'static str, status: u16) {
-        if status == 200 {
-            self.has_signed = true;
-            self.refused.remove(kind);
-            self.too_large.take_if(|(refused, _)| *refused == kind);
-        } else if status == 413 {
-            self.too_large = Some((kind, Instant::now()));
-            self.took_padding_at = None;
-        } else if matches!(status, 400 | 422 | 501) {
-            self.refused.insert(kind, Instant::now());
-        }
+        let shown = match status {
+            200 => {
+                self.has_signed = true;
+                GloasSupport::Complete
+            }
+            413 => {
+                self.took_padding_at = None;
+                GloasSupport::LimitsSize
+            }
+            400 | 422 | 501 => GloasSupport::Lacks([kind].into()),
+            _ => return,
+        };
+        self.answers.insert(kind, shown);
     }
 
-    fn has_refused_size(&self) -> bool {
-        self.too_large.is_some_and(|(_, time)| time.elapsed() < REFUSAL_COUNTS)
-    }
-
-    fn recent_refusals(&self) -> BTreeSet<&'static str> {
-        self.refused
-            .iter()
-            .filter(|(_, time)| time.elapsed() < REFUSAL_COUNTS)
-            .map(|(kind, _)| *kind)
-            .collect()
-    }
-
-    /// Combines the result of a test with the answers to real requests.
-    fn weigh(&mut self, tested: GloasSupport) -> GloasSupport {
-        if matches!(tested, GloasSupport::Lacks(_) | GloasSupport::LimitsSize) {
-            self.has_failed_test = true;
-            return tested;
-        }
-        // A signer that passes after a failure has been updated, so its earlier answers are void.
-        if tested == GloasSupport::Complete && self.has_failed_test {
-            *self = Experience::default();
-        }
-        if self.has_refused_size() {
-            return GloasSupport::LimitsSize;
-        }
-        let refused = self.recent_refusals();
-        if !refused.is_empty() {
-            return GloasSupport::Lacks(refused);
-        }
+    /// A signer that objects to the test's key is proven by a real signature.
+    fn weigh(&self, tested: GloasSupport) -> GloasSupport {
         let objects_to_key = matches!(tested, GloasSupport::Unknown { status: Some(400 | 422) });
         if objects_to_key && self.has_signed { GloasSupport::Complete } else { tested }
     }
@@ -121,10 +91,9 @@ impl RemoteSigner {
         self.gloas.lock().weigh(tested)
     }
 
-    /// Whether the signer has lately refused a real message of Gloas.
-    pub fn has_refused_gloas(&self) -> bool {
-        let experience = self.gloas.lock();
-        experience.has_refused_size() || !experience.recent_refusals().is_empty()
+    /// What the latest real message of each kind has shown since the last call.
+    pub fn take_gloas_answers(&self) -> BTreeMap<&'static str, GloasSupport> {
+        std::mem::take(&mut self.gloas.lock().answers)
     }
 
     /// Sends one request at a time, so that a signer that hangs holds only one of the duties' connections.
@@ -220,27 +189,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_real_payload_that_is_too_large_counts_until_one_is_signed() {
+    fn the_latest_answer_of_each_kind_counts_unless_it_shows_nothing() {
         let mut experience = Experience::default();
-        experience.note("payloads", 413);
-        experience.note("blocks", 200);
-        assert_eq!(experience.weigh(GloasSupport::Complete), GloasSupport::LimitsSize);
-        experience.note("payloads", 200);
-        assert_eq!(experience.weigh(GloasSupport::Complete), GloasSupport::Complete);
-    }
+        for (kind, status) in
+            [("blocks", 400), ("blocks", 200), ("payloads", 413), ("votes", 400), ("votes", 503)]
+        {
+            experience.note(kind, status);
+        }
 
-    #[test]
-    fn a_real_refusal_outweighs_the_test_until_a_signature_or_an_update() {
-        let lacks = GloasSupport::Lacks(["payloads"].into());
-        let mut experience = Experience::default();
-        experience.note("payloads", 400);
-        experience.note("blocks", 200);
-        assert_eq!(experience.weigh(GloasSupport::Complete), lacks);
-        experience.note("payloads", 200);
+        let expected =
+            [GloasSupport::Complete, GloasSupport::LimitsSize, GloasSupport::Lacks(["votes"].into())];
+        assert!(experience.answers.values().eq(&expected));
         assert_eq!(experience.weigh(GloasSupport::Unknown { status: Some(400) }), GloasSupport::Complete);
-
-        assert_eq!(experience.weigh(lacks.clone()), lacks);
-        experience.note("payloads", 400);
-        assert_eq!(experience.weigh(GloasSupport::Complete), GloasSupport::Complete);
     }
 }

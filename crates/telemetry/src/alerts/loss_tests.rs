@@ -98,12 +98,22 @@ impl Node {
             );
             self.slot += 10;
         }
+
+        let now = self.now().plus_ms(10_000);
+        self.status.client_heard_at = now;
+        let alone = Identity { peers: vec!["a".to_owned()], ..Identity::default() };
+        diagnosis::review(&alone, 0, &mut self.status, now, &self.spec);
     }
 
     fn facts(&self) -> Facts {
         let seen = Facts::gather(&Identity::default(), 0, &self.status, self.now(), &self.spec);
-        let mut facts =
-            Facts { blocks: seen.blocks, other_duties: seen.other_duties, lapses: seen.lapses, ..healthy(4) };
+        let mut facts = Facts {
+            blocks: seen.blocks,
+            other_duties: seen.other_duties,
+            lapses: seen.lapses,
+            failures: seen.failures,
+            ..healthy(4)
+        };
         facts.attestations.splice(..0, seen.attestations);
         facts
     }

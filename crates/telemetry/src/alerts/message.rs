@@ -38,7 +38,7 @@ pub(super) struct Message {
     /// Unix seconds.
     pub(super) time: u64,
     /// The worst comes first.
-    alerts: Vec<Alert>,
+    pub(super) alerts: Vec<Alert>,
     /// How many more there were.
     left_out: usize,
     /// The cluster's margin, unless the node waits for its beacon node.

@@ -6,7 +6,7 @@ use cluster::GroupKey;
 use cluster::words::{count, eth_cut};
 use diagnosis::explanation::explain;
 use diagnosis::facts::Tally;
-use diagnosis::findings::{gap_names, of_loss};
+use diagnosis::findings::{gap_names, of_loss, remembered};
 use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, is_missed, losses};
 use diagnosis::risk::{Lapse, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
@@ -120,7 +120,7 @@ impl<'a> Situation<'a> {
         concerns.extend(long_starts(&verdict, &sources));
         // Too few nodes are one trouble, whatever they cost.
         if verdict.margin.able >= verdict.margin.needed {
-            concerns.extend(losses(facts, blind_until).filter_map(lasting_loss));
+            concerns.extend(losses(facts, blind_until).map(lasting_loss));
         }
         concerns.extend(gloas(&verdict, facts));
         let approvals = verdict.tasks.iter().flatten().filter(|task| task.key == Subject::Approval);
@@ -133,6 +133,11 @@ impl<'a> Situation<'a> {
         let mut undecided: Vec<String> = unproven.map(|(at, _)| Subject::PeerSigning(at).into()).collect();
         undecided.extend(facts.attestations.first().is_none_or(is_missed).then(|| VOTES.to_owned()));
         undecided.retain(|_| facts.active > 0);
+        // A present trouble hides a remembered failure or poor rewards, and does not end them.
+        undecided.extend(remembered(facts).iter().map(|finding| String::from(finding.key)));
+        if facts.earning.shortfall.is_some() || sources.earnings.is_none() {
+            undecided.push(Subject::Rewards.into());
+        }
         // A validator client shows its settings only once in an epoch.
         if sources.slots_since_start <= sources.spec.slots_per_epoch {
             undecided.push(Subject::Gloas.into());
@@ -256,8 +261,19 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Relayed | Subject::Relaying, _) => {
             with(&key, "The nodes have a second way to each other").after(2 * epoch_s)
         }
-        // The verdict counts a single miss, for three epochs. A loss is told only as far as this node has seen it, and a fee as news.
-        (Subject::Duties | Subject::Loss(_) | Subject::Fees, _) => return None,
+        // A missed block and a lost fee are told as news. The whole network may get its blocks late, so only their cost is told.
+        (Subject::Duties | Subject::Loss(DutyKind::Proposer) | Subject::Fees | Subject::LateHeads, _) => {
+            return None;
+        }
+        // `lasting_loss` tells a present loss as far as this node has seen it.
+        (Subject::Loss(_), _) if trouble.failed_slot.is_none() => return None,
+        // The news of that block has this remedy too.
+        (Subject::Building(_) | Subject::Unsigned(_), _) if is_of_missed_block(trouble, verdict) => {
+            return None;
+        }
+        (Subject::Loss(_) | Subject::Building(_) | Subject::Unsigned(_) | Subject::Bids, _) => {
+            with(&key, &format!("Settled: {}", trouble.title))
+        }
         // The trouble of the only beacon node is the node's, and is told once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
             with(OWN_NODE, "This node works again")
@@ -278,8 +294,8 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::TwoClientRule, _) => {
             with(&key, "The two-client rule stops no node any more").after(epoch_s)
         }
-        // With one validator, two late blocks in a row are enough for the finding.
-        (Subject::Rewards, _) => with(&key, "").after(2 * epoch_s),
+        // The accounts show the end of a stop up to three epochs late.
+        (Subject::Rewards, _) => with(&key, "").after(4 * epoch_s),
         (Subject::Exit, _) => with(&key, "").after(epoch_s),
         // Only the operator ends it, so its end is no news.
         (Subject::Backup, _) => with(&key, "").after(3_600),
@@ -292,21 +308,39 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             _,
         ) => return None,
         (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
+        // Only `phalanx check` has these.
+        (Subject::Probe | Subject::Untested | Subject::Starting, _) => return None,
         // `gloas` and `approval` make the alerts of these.
         (Subject::Gloas | Subject::Approval, _) => return None,
-        (Subject::Bids, _) => with(&key, "No block of the last epochs has lacked the builders' bids"),
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
     })
 }
 
-/// Each missed block is news of its own.
-fn lasting_loss(loss: Loss) -> Option<Concern> {
-    if loss.rule.kind == DutyKind::Proposer {
+fn is_of_missed_block(failure: &Finding, verdict: &Verdict) -> bool {
+    verdict.troubles.iter().any(|other| {
+        other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
+    })
+}
+
+/// The causes and steps of all that has failed at the block of this slot. The last one has the command that ends them all.
+fn remedy_of_block(slot: Slot, facts: &Facts) -> Option<String> {
+    let mut failures = remembered(facts);
+    failures.retain(|finding| finding.failed_slot == Some(slot));
+    if failures.first()?.key != Subject::Loss(DutyKind::Proposer) {
         return None;
     }
+
+    let last = failures.pop()?;
+    let earlier = failures
+        .iter()
+        .map(|finding| format!("{} {} ", finding.cause, sentence(&finding.action.to_string())));
+    Some(earlier.chain([last.remedy]).collect())
+}
+
+fn lasting_loss(loss: Loss) -> Concern {
     let Finding { key, level, title, remedy, .. } = of_loss(&loss);
-    Some(Concern::new(key.name(), level, &title, &remedy, &format!("{} succeed again", loss.rule.what)))
+    Concern::new(key.name(), level, &title, &remedy, &format!("{} succeed again", loss.rule.what))
 }
 
 /// One alert names all causes, and is sent again for a new one.
@@ -389,14 +423,18 @@ fn paid_blocks(summary: &Summary, seen: &[Tally]) -> Vec<(u64, Alert)> {
 }
 
 /// A missed block is told when it has a reason and no doubt is left. A proposed one waits for its reward, until the next epoch is over.
-fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
+fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
         true if tally.reason == Some(Reason::StartedLate) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
         true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
         true => {
-            format!("{} `phalanx replay --missed` shows each step.", cause(tally, DutyKind::Proposer)?)
+            let cause = cause(tally, DutyKind::Proposer)?;
+            format!(
+                "{} `phalanx replay --missed` shows each step.",
+                remedy_of_block(tally.slot, facts).unwrap_or(cause)
+            )
         }
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
         false => "The beacon node has not told its reward.".to_owned(),

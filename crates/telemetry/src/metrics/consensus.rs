@@ -160,13 +160,14 @@ impl ConsensusMetrics {
                     self.values_withheld.get_or_create(&label).inc();
                 }
             }
-            Notice::SkewedShare(share) => {
-                if let Some(peer) = self.peers.get(usize::from(share.leader.0)) {
-                    self.skewed_shares.get_or_create(&OfNode { peer: peer.clone() }).inc();
-                }
-            }
             Notice::Protocol(ref protocol) => self.show(protocol),
             _ => {}
+        }
+    }
+
+    pub(super) fn count_skewed_share(&self, leader: qbft::PeerIndex) {
+        if let Some(peer) = self.peers.get(usize::from(leader.0)) {
+            self.skewed_shares.get_or_create(&OfNode { peer: peer.clone() }).inc();
         }
     }
 
@@ -217,6 +218,7 @@ mod tests {
         let (mut registry, mut text) = (Registry::default(), String::new());
         let metrics = ConsensusMetrics::register(&mut registry, ["a", "b"].map(String::from).into());
         notices.iter().for_each(|notice| metrics.count(notice, Time(0).plus_ms(4_000 + delay_ms), &spec));
+        metrics.count_skewed_share(PeerIndex(1));
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string takes all");
         (metrics, text.lines().map(|line| line.replace('"', "")).collect())
     }
@@ -239,9 +241,7 @@ mod tests {
             cause: SkipCause::ViewsDiffer,
         };
         let missing = Notice::ValueMissing { duty: VOTE, value: Hash([1; 32]), senders: vec![PeerIndex(1)] };
-        let skewed =
-            Notice::SkewedShare(duty::LeaderShare { leader: PeerIndex(1), led: 5, turns: 3, blocks: 9 });
-        let (_, lines) = after(&[protocol(true), protocol(false), skip, missing, skewed], 0);
+        let (_, lines) = after(&[protocol(true), protocol(false), skip, missing], 0);
         for series in [
             "phalanx_blocks_beyond_turns_total{peer=b} 1",
             "phalanx_skips_asked_total{duty=attester,cause=views_differ} 1",

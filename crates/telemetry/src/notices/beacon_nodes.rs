@@ -18,7 +18,7 @@ pub fn log_beacon_node(
     lasted: Option<Duration>,
 ) {
     let words = beacon_nodes::condition(condition);
-    let text = beacon_nodes::remedy(condition);
+    let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
     let condition = condition.name();
     if text.is_none() {
         let after = lasted.map(|lasted| duration(lasted.as_secs()));
@@ -39,7 +39,7 @@ pub fn log_beacon_node(
 /// Reminds of a beacon node that has not been healthy for so long.
 pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duration) {
     let words = beacon_nodes::condition(condition);
-    let text = beacon_nodes::remedy(condition);
+    let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
     let condition = condition.name();
     let minutes = lasted.as_secs() / 60;
     tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "a beacon node is still {words}");

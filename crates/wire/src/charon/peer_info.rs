@@ -44,6 +44,8 @@ pub struct PeerInfo {
     pub sole_relays: Vec<u8>,
     /// Which of its parties are not known to be ready for Gloas, as bits (docs/protocol/wire.md 2.5). Release 0.5.0 sets none.
     pub gloas_gaps: u32,
+    /// The latest slot for which its operator has dismissed a missing signature. Release 0.6.0 never tells one.
+    pub repaired_slot: Option<u64>,
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -72,6 +74,7 @@ impl PeerInfo {
             last_fork_epoch: self.last_fork_epoch,
             sole_relays: self.sole_relays.clone(),
             gloas_gaps: self.gloas_gaps,
+            repaired_slot: self.repaired_slot,
         };
         info.encode_to_vec()
     }
@@ -105,6 +108,7 @@ impl PeerInfo {
             last_fork_epoch: info.last_fork_epoch,
             sole_relays: info.sole_relays.into_iter().take(u8::MAX.into()).collect(),
             gloas_gaps: info.gloas_gaps,
+            repaired_slot: info.repaired_slot,
         })
     }
 
@@ -204,6 +208,7 @@ mod tests {
             last_fork_epoch: None,
             sole_relays: Vec::new(),
             gloas_gaps: 0,
+            repaired_slot: None,
         }
     }
 
@@ -342,5 +347,12 @@ mod tests {
             let info = PeerInfo { version: version.to_owned(), client: client.to_owned(), ..info() };
             assert_eq!(info.reads_plural_contributions(), reads, "{version} of {client:?}");
         }
+    }
+
+    #[test]
+    fn the_repaired_slot_is_field_1009() {
+        let told = PeerInfo { repaired_slot: Some(5), ..info() };
+        assert_eq!(told.encode(), [info().encode(), vec![0x88, 0x3f, 5]].concat());
+        assert_eq!(PeerInfo::decode(&told.encode()).expect("it is valid"), told);
     }
 }

@@ -63,6 +63,9 @@ pub(crate) struct PeerInformation {
     /// Whether the node takes builders' blocks, if its operator has made no choice. Field 6 is then false.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
+    /// The latest slot for which the operator has dismissed a missing signature.
+    #[prost(uint64, optional, tag = "1009")]
+    pub(crate) repaired_slot: Option<u64>,
 }
 
 /// The slot and the type of a duty.

@@ -63,7 +63,6 @@ pub fn expected(case: Case) -> Expected {
         Case::Notice(
             NoticeKind::TrustedBeforeGenesis | NoticeKind::TrustedAlone | NoticeKind::TrustedByOperator,
         ) => Expected::Unreached("no notice is given if the ledger is trusted from the start"),
-        Case::Notice(NoticeKind::SkewedShare) => FEW,
         // Few worlds are long enough for a node that waits because no peer answers.
         Case::Notice(NoticeKind::TrustedAfterWaiting) => FEW,
         // Real duplicates count as liars, whose engines are not counted here.

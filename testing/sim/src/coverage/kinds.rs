@@ -207,7 +207,7 @@ kinds! {
         Notice::Decided { duration_ns: Some(_), .. } => Decided,
         Notice::Decided { duration_ns: None, .. } => DecidedWithoutStart,
         Notice::BlockChosen { .. } => BlockChosen,
-        Notice::SkewedShare(_) => SkewedShare,
+        Notice::BlockLed { .. } => BlockLed,
         Notice::ValueMissing { .. } => ValueMissing,
         Notice::BlockCopied { .. } => BlockCopied,
         Notice::ValueRefused { .. } => ValueRefused,

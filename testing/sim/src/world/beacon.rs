@@ -30,7 +30,7 @@ impl Chain {
                     |duty: &AttesterDuty| (GroupKey(duty.pubkey), AttesterDatum { data, duty: *duty });
                 Content::Attester(duties.iter().map(datum).collect())
             }
-            Fetch::Block { .. } if !beacon.serves_duties() => return None,
+            Fetch::Block { .. } if !beacon.serves_duties() || beacon.builds_nothing => return None,
             Fetch::Block { key, randao_reveal, .. } => {
                 let parent = self.head_root(Slot(duty.slot.0.saturating_sub(1 + beacon.skips)), beacon);
                 let block =

@@ -40,6 +40,8 @@ pub struct Chain {
     pub last_justified: Option<Epoch>,
     /// The slots in which the valid chain has no block.
     pub empty_slots: BTreeSet<Slot>,
+    /// Further slots in which the cluster proposes. Nodes learn them only if they are set two epochs ahead.
+    pub given_blocks: BTreeSet<Slot>,
     /// The fork that misled beacon nodes follow.
     pub invalid_fork: Option<InvalidFork>,
 }
@@ -71,6 +73,7 @@ impl Chain {
             exited: BTreeSet::new(),
             last_justified: None,
             empty_slots: BTreeSet::new(),
+            given_blocks: BTreeSet::new(),
             invalid_fork: None,
         }
     }
@@ -168,8 +171,9 @@ impl Chain {
 
     /// The cluster's proposer of the slot, if it has one. It depends on a later block than the attesters.
     pub fn proposer(&self, slot: Slot) -> Option<ProposerSlot> {
-        let is_ours = self.propose_every > 0 && slot.0.is_multiple_of(self.propose_every);
-        let turn = slot.0.checked_div(self.propose_every)?;
+        let is_ours = self.given_blocks.contains(&slot)
+            || (self.propose_every > 0 && slot.0.is_multiple_of(self.propose_every));
+        let turn = slot.0.checked_div(self.propose_every).unwrap_or(0);
         let shuffling = self.shuffling_of(Epoch(self.spec.epoch_of(slot).0 + 1));
         let validator = ((turn + shuffling) % u64::from(self.validators)) as u8;
         let index = validator_index(validator);

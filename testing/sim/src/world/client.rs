@@ -33,6 +33,8 @@ pub enum Client {
     SignsAhead,
     /// It is without some of its keys at times, as a remote signer that restarts.
     LosesKeys,
+    /// It signs everything except blocks.
+    SignsNoBlocks,
 }
 
 impl Client {
@@ -235,7 +237,10 @@ impl World {
         self.note_decided_block(proposal);
         let Some(proposer) = self.chain.proposer(proposal.slot()) else { return };
         let is_refused = self.nodes[node].rules.needs_full_blocks && proposal.is_payload_held();
-        if is_refused || !self.client_has_key(node, proposer.slot, proposer.validator) {
+        if is_refused
+            || self.nodes[node].client == Client::SignsNoBlocks
+            || !self.client_has_key(node, proposer.slot, proposer.validator)
+        {
             return;
         }
         let proposal = match self.nodes[node].client {

@@ -29,6 +29,8 @@ pub struct Settings {
     pub paired: Option<u64>,
     /// Number of validators.
     pub validators: u8,
+    /// Slots of an epoch.
+    pub slots_per_epoch: u64,
     /// One of them proposes every so many slots; 0 for never.
     pub propose_every: u64,
     /// Validators in a committee. Of 64 one in four aggregates, of less than 32 all do.
@@ -121,6 +123,7 @@ impl Default for Settings {
             event_driven_nodes: Vec::new(),
             paired: None,
             validators: 8,
+            slots_per_epoch: 8,
             propose_every: 4,
             committee_length: 64,
             sync_members: 3,

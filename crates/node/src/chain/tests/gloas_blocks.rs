@@ -3,7 +3,7 @@
 use axum::body::Bytes;
 use axum::routing::post;
 use cluster::builders::{Builder, BuilderList};
-use diagnosis::facts::LostBids;
+use diagnosis::attempts::{self, LostBids};
 use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{BuilderConfig, BuilderRequestAuth, Container, SignatureBytes, SignedBuilderRequestAuth};
 
@@ -98,7 +98,7 @@ async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
         assert_eq!(proposal.bid_gwei(), Some(expected_gwei), "{habit:?}");
         let expected_loss = if expected_gwei == 1 { Some(LostBids::Spoiled) } else { None };
         let is_reported = async {
-            while status.read(|state| state.builders.lost_bids_since(SLOT)) != expected_loss {
+            while status.read(lost_bids) != expected_loss {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
@@ -118,7 +118,7 @@ async fn a_builder_whose_request_too_few_have_signed_is_named_in_the_status() {
     chain.config.builders.list.send_replace(BuilderList { timestamp: 1, builders: vec![listed()] });
     let block = chain.produce_gloas_block(&chain.config.client, SLOT, SignatureBytes::ZERO, None, 100).await;
     assert_eq!(block.expect("a block").proposal.bid_gwei(), Some(1));
-    let lost = chain.config.status.read(|state| state.builders.lost_bids_since(SLOT));
+    let lost = chain.config.status.read(lost_bids);
     assert_eq!(lost, Some(LostBids::Unsigned(vec!["relay".to_owned()])));
 }
 
@@ -156,7 +156,7 @@ async fn a_late_answer_shows_lost_bids_only_if_it_is_another_block() {
         [(Slot(6), Root::ZERO, Some(LostBids::Spoiled)), (Slot(7), block.proposal.block_root(), None)]
     {
         chain.clone().compare_late_block(slot, taken, async { Ok(block.clone()) }).await;
-        assert_eq!(chain.config.status.read(|state| state.builders.lost_bids_since(SLOT)), expected);
+        assert_eq!(chain.config.status.read(lost_bids), expected);
     }
 }
 
@@ -185,4 +185,11 @@ async fn the_engine_hears_of_the_heads_payload_while_the_block_is_still_being_bu
     let input = tokio::time::timeout(Duration::from_secs(60), told.recv()).await;
     let Ok(Some(Input::HeadPayload { payload, .. })) = input else { panic!("{input:?}") };
     assert_eq!(payload, duty::HeadPayload { block: head.root, hash, is_present: Some(true) });
+}
+
+fn lost_bids(observed: &diagnosis::Observations) -> Option<LostBids> {
+    observed.attempts.failures().find_map(|attempt| match &attempt.fault {
+        Some(attempts::Fault::Bids(lost)) => Some(lost.clone()),
+        _ => None,
+    })
 }

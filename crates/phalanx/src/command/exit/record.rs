@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use change::exit_record::{ExitRecord, Holder};
-use cluster::words::count;
 use cluster::{GroupKey, Lock};
+use diagnosis::probes::member::exit_files;
+use diagnosis::status::Finding;
 use eth::VoluntaryExit;
-use setup::check::{Finding, Verdict};
 use staking::chain_view::{ChainView, Endpoints, ValidatorStatus};
 use store::{cluster_files, exit_record};
 
@@ -54,15 +54,5 @@ pub(in crate::command) async fn check_exit_files(node: &NodeFiles, endpoints: En
     let chain = ChainView::fetch(endpoints, &lock, &node.data()).await.ok()?;
     let in_need = chain.validators.iter().filter(|(_, validator)| needs_file(validator.status));
     let in_need: BTreeSet<GroupKey> = in_need.map(|(key, _)| *key).collect();
-    let (verdict, text) = match in_need.difference(&held).count() {
-        0 => (Verdict::Good, "you have collected one of each validator that has an index".to_owned()),
-        lacking => (
-            Verdict::Poor,
-            format!(
-                "you collect exit files, and have none of {}. Repeat `phalanx suggest exit-files`",
-                count(lacking, "validator")
-            ),
-        ),
-    };
-    Some(Finding { subject: "exit files".to_owned(), verdict, text, gloas_gap: None })
+    Some(exit_files(in_need.difference(&held).count()))
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use diagnosis::status::{self, Change, Finding, NodeStatus};
+use diagnosis::status::{self, Change, ChangeStage, Finding, NodeStatus};
 use eth::Root;
 use serde::Deserialize;
 use store::{DataDirectory, cluster_files, names};
@@ -209,9 +209,9 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     let is_own = status.node.operator.as_ref() == Some(&change.author);
     let progress = if change.waits_for_me {
         " waits for you. Run `phalanx fleet approve`".to_owned()
-    } else if is_own && change.state.ends_with("collect the files") {
+    } else if is_own && change.stage == ChangeStage::Collection {
         " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
-    } else if change.state.starts_with("approved by") {
+    } else if change.stage == ChangeStage::Approvals {
         let mut missing: Vec<String> =
             change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
         missing.sort();
@@ -242,7 +242,8 @@ mod tests {
                 "title": format!("{} is not connected", label(position)),
                 "remedy": format!("Ask operator {position} to check its node."),
             }] },
-            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of the 3 needed", "missing": [label(position)] }],
+            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of the 3 needed",
+                "stage": "approvals", "missing": [label(position)] }],
         });
         row(&NodeStatus::deserialize(&json).expect("it is a status"), json).causes
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use cluster::{Definition, Lock, OperatorName, words};
+use diagnosis::probes::member::survival;
 use qbft::PeerIndex;
 use setup::joining::{Invitation, Terms};
 use staking::burn;
@@ -156,7 +157,7 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
             .take(MAX_LISTED)
             .map(|validator| format!("  validator {}", validator.group_key)),
     );
-    lines.push(format!("{}.", setup::check::survival(&lock.definition)));
+    lines.push(format!("{}.", survival(lock.definition.operators.len(), lock.definition.threshold as usize)));
     lines.push(format!(
         "When the node runs, make a backup with `phalanx backup --data-dir {data}`.\nThe node starts now. Pay nothing until it says so."
     ));

@@ -360,6 +360,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
     let mut node = Node::new();
     node.facts.changes.push(Change {
         kind: Default::default(),
+        stage: Default::default(),
         restarts_nodes: false,
         id: "a".to_owned(),
         title: "exit\n@here".to_owned(),
@@ -454,7 +455,7 @@ fn the_alert_for_gloas_comes_once_for_each_party_and_ends_with_the_last_gap() {
         let gap = if party == Party::Builder {
             Gap::BuildersNeverWin(vec![name], 9)
         } else {
-            Gap::SignerRefuses(name, vec!["bids"])
+            Gap::SignerRefuses(name, vec!["bids".to_owned()])
         };
         node.facts.gloas_gaps = vec![gap];
         assert_eq!(node.run(60).len(), messages, "{party:?}");

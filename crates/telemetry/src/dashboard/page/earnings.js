@@ -79,10 +79,18 @@ function sums(earnings) {
   ];
 }
 
+/** The steps that a missed block has reached, and the first one that it has not. */
+function blockSteps(steps) {
+  const all = [["requested", steps.requested_ms], ["built", steps.built_ms], ["agreed on", steps.decided_ms],
+    ["signed", steps.complete_ms], ["published", steps.published_ms]];
+  const shown = all.slice(0, all.findLastIndex(([, ms]) => ms !== null) + 2);
+  return shown.map(([step, ms]) => (ms === null ? `not ${step}` : `${step} at ${(ms / 1000).toFixed(2)} s`)).join(", ");
+}
+
 function proposalRow(it) {
   const value = (gwei, layer) => (gwei === null ? "unknown" : amount(gwei, layer));
   return [
-    [make("p", moment(it.time)), faint("slot ", explored("slot", it.slot))],
+    [make("p", moment(it.time)), faint("slot ", explored("slot", it.slot)), it.is_missed && it.steps && faint(blockSteps(it.steps))],
     [state(it.is_missed ? "wrong" : "good", it.is_missed ? "missed" : "proposed"), faint("validator ", explored("validator", it.validator))],
     it.is_missed ? make("td.figure", "–") : make("td.figure", value(it.consensus_gwei),
       faint(`fees ${!it.is_execution_verified && it.execution_gwei !== null ? "about " : ""}${value(it.execution_gwei, 1)}`)),

@@ -38,6 +38,8 @@ pub struct Beacon {
     pub is_misled: bool,
     /// How long it takes to answer.
     pub delay_ms: i64,
+    /// Whether it answers each request for a block with an error.
+    pub builds_nothing: bool,
     /// How much longer it takes to build a block.
     pub build_ms: i64,
     /// When in each slot it gets the slot's block. None if it has the block from the slot's start.
@@ -190,6 +192,7 @@ impl Default for Beacon {
             announces_phantoms: false,
             is_misled: false,
             delay_ms: 20,
+            builds_nothing: false,
             build_ms: 0,
             block_ms: None,
             lacks_block: None,

@@ -68,6 +68,8 @@ const ACTIONS: &[(&str, Seen)] = &[
 const WITHOUT_ACTION: &[(&str, &str)] = &[
     ("the task that checks the inclusion of duties", "it needs duties that the cluster has signed"),
     ("the task that checks the fees of blocks", "it needs blocks that the cluster has proposed"),
+    ("the task that remembers failures", "it needs duties that have failed"),
+    ("the task that stores the steps of blocks", "it needs blocks that the cluster has proposed"),
     ("the task that collects the earnings", "it needs a chain with rewards"),
     ("the task that follows the gas limit schedule", "its requests look like those for the fork schedule"),
     ("the task that follows the validators' stages", "it asks only while a validator waits in a queue"),

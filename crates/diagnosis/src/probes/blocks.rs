@@ -1,11 +1,12 @@
 //! Estimates whether the blocks that this node builds will be published in time for the attestations of their slots.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use eth::{Fork, Spec};
 
-use super::running::RunningNode;
-use super::{Finding, Verdict};
+use super::member::Member;
+use super::{network, slot_at};
+use crate::status::{Finding, Level};
 
 /// The time in which a beacon node builds a block.
 const BUILDING: Duration = Duration::from_millis(500);
@@ -22,11 +23,11 @@ const CHARON_COPIES: u64 = 3;
 
 /// What is known of the lines to the peers.
 #[derive(Clone, Copy)]
-pub(super) struct Lines {
-    pub(super) nodes: usize,
+struct Lines {
+    nodes: usize,
     /// The longest one: the cluster has to wait for that peer when others are down.
-    pub(super) round_trip: Option<Duration>,
-    pub(super) uplink_mbit: Option<u32>,
+    round_trip: Option<Duration>,
+    uplink_mbit: Option<u32>,
 }
 
 /// What the chain asks of a block.
@@ -46,25 +47,30 @@ enum Protocol {
     Charon(String),
 }
 
-pub(super) fn check(lines: Lines, spec: Option<&Spec>, node: Option<&RunningNode>) -> Finding {
-    let protocol = match node.map(|node| (node.old_nodes(), node.full_block_nodes())) {
+pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding {
+    let protocol = match member.running_node.as_ref().map(|node| (node.old_nodes(), node.full_block_nodes()))
+    {
         None => Protocol::Unknown,
         Some((old, _)) if !old.is_empty() => Protocol::Charon(old.join(", ")),
         Some((_, full)) if !full.is_empty() => Protocol::FullBlocks(full.join(", ")),
         Some(_) => Protocol::Fast,
     };
-    let (verdict, text) = judge(lines, spec.map_or(Demands::USUAL, Demands::now), &protocol);
-    Finding::new("blocks", verdict, text)
+    let lines = Lines {
+        nodes: member.operators,
+        round_trip: network::longest_round_trip(&member.peers, member.running_node.is_some()),
+        uplink_mbit: member.uplink_mbit,
+    };
+
+    let (level, text) = judge(lines, spec.map_or(Demands::USUAL, |spec| Demands::at(now, spec)), &protocol);
+    Finding::probed("blocks", level, text)
 }
 
 impl Demands {
     /// Those of mainnet before Gloas.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
-    fn now(spec: &Spec) -> Demands {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let since_genesis = now.saturating_sub(Duration::from_secs(spec.genesis.genesis_time));
-        let slot = spec.slot_at_ns(i64::try_from(since_genesis.as_nanos()).unwrap_or(i64::MAX));
+    fn at(now: u64, spec: &Spec) -> Demands {
+        let slot = slot_at(now, spec);
         let latest_ns = spec.attestation_due_ns(slot) - spec.slot_duration_ns() / SPREADING_PART;
         Demands {
             time: Duration::from_nanos(latest_ns.max(0).unsigned_abs()).saturating_sub(BUILDING),
@@ -78,9 +84,9 @@ impl Demands {
 }
 
 /// A block takes two round trips and the upload of its copies.
-fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, String) {
+fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
-        return (Verdict::Poor, "no round trip is known: check again when a peer answers".to_owned());
+        return (Level::Poor, "no round trip is known: check again when a peer answers".to_owned());
     };
     let trip_ms = round_trip.as_millis() as u64;
     let time_ms = demands.time.as_millis() as u64;
@@ -88,7 +94,7 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, Strin
         let text = format!(
             "late: two round trips of {trip_ms} ms take all of the {time_ms} ms that a block has. Look for a full uplink or a distant relay"
         );
-        return (Verdict::Poor, text);
+        return (Level::Poor, text);
     };
     let peers = lines.nodes.saturating_sub(1) as u64;
     let kilobits = |kib: u64| peers * kib * 8192 / 1000;
@@ -134,14 +140,14 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Verdict, Strin
     if matches!(protocol, Protocol::Unknown) {
         text += &format!(". Beside Charon or an earlier Phalanx it needs {} Mbit/s", needed_mbit(charon_kib));
     }
-    (if is_in_time { Verdict::Good } else { Verdict::Poor }, text)
+    (if is_in_time { Level::Good } else { Level::Poor }, text)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of_four(round_trip_ms: u64, uplink_mbit: Option<u32>, protocol: &Protocol) -> (Verdict, String) {
+    fn of_four(round_trip_ms: u64, uplink_mbit: Option<u32>, protocol: &Protocol) -> (Level, String) {
         let lines = Lines { nodes: 4, round_trip: Some(Duration::from_millis(round_trip_ms)), uplink_mbit };
         judge(lines, Demands::USUAL, protocol)
     }
@@ -149,21 +155,21 @@ mod tests {
     #[test]
     fn a_home_line_carries_blinded_blocks_but_not_those_of_charons_protocol() {
         let text = "in time: under the fast protocol a block takes about 219 of 2500 ms at 25 Mbit/s and a round trip of 80 ms";
-        assert_eq!(of_four(80, Some(25), &Protocol::Fast), (Verdict::Good, text.to_owned()));
+        assert_eq!(of_four(80, Some(25), &Protocol::Fast), (Level::Good, text.to_owned()));
         let charon = Protocol::Charon("eve".to_owned());
         let text = "late: under Charon's protocol a self-built block of 2048 KiB takes about 6200 of 2500 ms at 25 Mbit/s and a round \
                     trip of 80 ms. It needs an uplink of 65 Mbit/s, or replace Charon or the earlier Phalanx at eve";
-        assert_eq!(of_four(80, Some(25), &charon), (Verdict::Poor, text.to_owned()));
-        assert_eq!([64, 65].map(|mbit| of_four(80, Some(mbit), &charon).0), [Verdict::Poor, Verdict::Good]);
+        assert_eq!(of_four(80, Some(25), &charon), (Level::Poor, text.to_owned()));
+        assert_eq!([64, 65].map(|mbit| of_four(80, Some(mbit), &charon).0), [Level::Poor, Level::Good]);
     }
 
     #[test]
     fn full_blocks_travel_once_and_the_remedy_names_who_asks_for_them() {
         let full = Protocol::FullBlocks("bob".to_owned());
-        assert_eq!(of_four(80, Some(25), &full).0, Verdict::Good);
-        let (verdict, text) = of_four(80, Some(10), &full);
+        assert_eq!(of_four(80, Some(25), &full).0, Level::Good);
+        let (level, text) = of_four(80, Some(10), &full);
         assert!(
-            verdict == Verdict::Poor && text.ends_with("22 Mbit/s, or remove --full-blocks at bob"),
+            level == Level::Poor && text.ends_with("22 Mbit/s, or remove --full-blocks at bob"),
             "{text}"
         );
     }
@@ -172,15 +178,15 @@ mod tests {
     fn without_an_uplink_the_finding_says_which_one_is_needed() {
         let text = "under the fast protocol a block needs an uplink of 1 Mbit/s at a round trip of 80 ms. The uplink is not measured: \
                     give --uplink-mbit. Beside Charon or an earlier Phalanx it needs 65 Mbit/s";
-        assert_eq!(of_four(80, None, &Protocol::Unknown), (Verdict::Good, text.to_owned()));
-        assert_eq!(of_four(80, None, &Protocol::Charon("eve".to_owned())).0, Verdict::Poor);
+        assert_eq!(of_four(80, None, &Protocol::Unknown), (Level::Good, text.to_owned()));
+        assert_eq!(of_four(80, None, &Protocol::Charon("eve".to_owned())).0, Level::Poor);
     }
 
     #[test]
     fn no_uplink_makes_up_for_a_long_or_unknown_round_trip() {
-        let (verdict, text) = of_four(1250, Some(1000), &Protocol::Fast);
-        assert!(verdict == Verdict::Poor && text.starts_with("late: two round trips of 1250 ms"), "{text}");
+        let (level, text) = of_four(1250, Some(1000), &Protocol::Fast);
+        assert!(level == Level::Poor && text.starts_with("late: two round trips of 1250 ms"), "{text}");
         let lines = Lines { nodes: 4, round_trip: None, uplink_mbit: Some(1000) };
-        assert_eq!(judge(lines, Demands::USUAL, &Protocol::Fast).0, Verdict::Poor);
+        assert_eq!(judge(lines, Demands::USUAL, &Protocol::Fast).0, Level::Poor);
     }
 }

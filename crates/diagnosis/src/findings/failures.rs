@@ -1,0 +1,171 @@
+//! Failures that the node remembers until the party succeeds or the operator dismisses them.
+
+use cluster::utc_time;
+use duty::DutyKind;
+use eth::Slot;
+
+use super::income::{LATER_FEES, WITHOUT_BUILDERS, broken_promise, of_loss};
+use crate::attempts::{BuildFault, Fault, FeeLoss, LostBids, Miss, Party, Work};
+use crate::beacon_nodes::remedy;
+use crate::facts::{Facts, Failure};
+use crate::losses::{self, Loss, RULES};
+use crate::nodes::Nodes;
+use crate::status::{Finding, Level, NodeState, Subject};
+use crate::step::Step;
+use crate::validator_status::Stage;
+use crate::words::{capitalized, seconds};
+
+/// The findings of all remembered failures, the costliest first, including those that a present trouble hides.
+pub fn remembered(facts: &Facts) -> Vec<Finding> {
+    if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
+    {
+        return Vec::new();
+    }
+
+    let mut findings: Vec<Finding> =
+        facts.failures.iter().filter_map(|failure| finding(failure, facts)).collect();
+    findings.sort_by_key(|finding| match finding.key {
+        Subject::Loss(DutyKind::Proposer) => 0,
+        Subject::Building(_) | Subject::Unsigned(_) => 1,
+        Subject::Fees => 2,
+        _ => 3,
+    });
+    findings
+}
+
+/// Leaves out the parties that have a present trouble, which the operator has to end first.
+pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
+    let mut findings = remembered(facts);
+    findings.retain(|finding| match finding.key {
+        Subject::Building(position) => {
+            facts.beacon_nodes.get(position).is_none_or(|(_, condition)| remedy(*condition).is_none())
+        }
+        Subject::Unsigned(position) => {
+            matches!(nodes.all[position].state, NodeState::Able | NodeState::Starting)
+        }
+        Subject::Loss(kind) => {
+            !nodes.are_too_few()
+                && !nodes.stands_still
+                && losses::losses(facts, Slot(0)).all(|loss| loss.rule.kind != kind)
+        }
+        Subject::Bids => facts.nodes.iter().all(|node| !node.blocks_builders),
+        _ => true,
+    });
+    findings
+}
+
+fn finding(failure: &Failure, facts: &Facts) -> Option<Finding> {
+    let finding = match (&failure.fault, &failure.work) {
+        (Fault::Missed(miss), Work::Duty(kind)) => missed(failure, miss, *kind)?,
+        (Fault::Unsigned, Work::Duty(kind)) => unsigned(failure, *kind, facts)?,
+        (Fault::Building(fault), _) => building(failure, *fault)?,
+        (Fault::Fees(loss), _) => lost_fees(failure, loss, facts),
+        (Fault::Bids(lost), _) => lost_bids(lost),
+        // The findings of Gloas have those gaps.
+        _ => return None,
+    };
+    Some(finding.remembered_from(failure.slot))
+}
+
+/// The time is what leads to the right place in another program's log.
+fn when(failure: &Failure) -> String {
+    format!("slot {} ({})", failure.slot, utc_time(failure.time))
+}
+
+fn missed(failure: &Failure, miss: &Miss, kind: DutyKind) -> Option<Finding> {
+    let rule = RULES.iter().find(|rule| rule.kind == kind)?;
+    let mut finding = of_loss(&Loss { rule, advice: losses::of_miss(miss, kind) });
+    if kind == DutyKind::Proposer {
+        "The latest block was missed".clone_into(&mut finding.title);
+        finding.consequence =
+            format!("That has cost the block of {}, and can cost the next one.", when(failure));
+    }
+    Some(finding)
+}
+
+fn building(failure: &Failure, fault: BuildFault) -> Option<Finding> {
+    let Party::BeaconNode(name) = &failure.party else { return None };
+    let (what, step) = match fault {
+        BuildFault::NoBlock => ("has built no block in time".to_owned(), Step::RepairBuilding),
+        BuildFault::Slow(ms) => (format!("took {} to build a block", seconds(ms)), Step::SpeedUpBuilding),
+        BuildFault::Empty => ("has built a block without transactions".to_owned(), Step::FillTransactionPool),
+        BuildFault::FeeRecipient => {
+            ("has built a block with another fee recipient".to_owned(), Step::CorrectFeeRecipient)
+        }
+    };
+    let consequence = match fault {
+        BuildFault::Empty => "Such a block earns no fees.",
+        _ => "The next block is lost unless another beacon node of the cluster does better.",
+    };
+
+    let title = format!("The beacon node {name} {what}");
+    let finding = Finding::new(Subject::Building(failure.position?), Level::Poor, &title, consequence, step);
+    Some(finding.because(&format!("In {}, the beacon node {name} {what}", when(failure))))
+}
+
+fn unsigned(failure: &Failure, kind: DutyKind, facts: &Facts) -> Option<Finding> {
+    let (position, who, step) = match &failure.party {
+        Party::Signer(name) => (facts.me, name.clone(), Step::ReadSignerLog),
+        Party::ValidatorClient => (facts.me, "the validator client".to_owned(), Step::ReadSignerLog),
+        Party::Peer(_) => {
+            let operator = facts.operator(failure.position?);
+            (failure.position?, operator.clone(), Step::AskToSign(operator))
+        }
+        _ => return None,
+    };
+    let what = match kind {
+        DutyKind::Proposer => "block",
+        DutyKind::Payload => "payload",
+        DutyKind::SyncMessage => "sync committee messages",
+        _ => "payload attestations",
+    };
+
+    let title = capitalized(&format!("{who} did not sign the latest {what}"));
+    let consequence = "For that duty, the cluster survives one failure fewer.";
+    let finding = Finding::new(Subject::Unsigned(position), Level::Poor, &title, consequence, step);
+    Some(finding.because(&format!("{title}, in {}", when(failure))))
+}
+
+fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &Facts) -> Finding {
+    let cause = match loss {
+        FeeLoss::Diverted => format!("The fees of the block of slot {slot} have gone to another address"),
+        FeeLoss::Underpaid => {
+            format!("The block of slot {slot} has paid much less than this node's own would have")
+        }
+        FeeLoss::Missing => format!("The block of slot {slot} has brought no transactions onto the chain"),
+        FeeLoss::BrokenPromise(builder) => broken_promise(builder, slot),
+    };
+    let step = match (loss, position) {
+        (FeeLoss::BrokenPromise(_), _) => Step::suggest_builders(
+            "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` with less trust in this \
+             builder, or without it.",
+        ),
+        (_, Some(leader)) => {
+            format!("Read `phalanx report`, and ask {} where the block came from.", facts.operator(leader))
+                .into()
+        }
+        (_, None) => {
+            "Compare with the other operators' `phalanx report`, and ask where the block came from.".into()
+        }
+    };
+    Finding::new(Subject::Fees, Level::Poor, "A block has not paid its fees in full", LATER_FEES, step)
+        .because(&cause)
+}
+
+/// A block without the builders' bids is no missed duty, and pays what it has promised. So nothing else shows this loss.
+fn lost_bids(lost: &LostBids) -> Finding {
+    let (cause, step) = match lost {
+        LostBids::Unsigned(names) => (
+            format!("Too few nodes had signed the requests to {}", names.join(", ")),
+            "Ask each operator to run `phalanx check`. A validator client has to list the same builders as the cluster.".into(),
+        ),
+        LostBids::Spoiled => (
+            "The beacon node gave a usable block only without asking the builders".to_owned(),
+            Step::suggest_builders(
+                "Find the failing builder with `phalanx check` or in the beacon node's log, and remove it with `phalanx suggest builders`.",
+            ),
+        ),
+    };
+    let title = "This node's latest block was built without bids of its builders";
+    Finding::new(Subject::Bids, Level::Poor, title, WITHOUT_BUILDERS, step).because(&cause)
+}

@@ -1,0 +1,79 @@
+//! What beacon nodes and builders do for the cluster's blocks.
+
+use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
+use eth::{Slot, Spec};
+
+use super::Observations;
+use crate::attempts::{Fault, FeeLoss, LostBids, Party, Work};
+use crate::beacon_nodes::remedy;
+use crate::history::Build;
+
+impl Observations {
+    /// Takes the engine's request for a duty's value. A request for a block names its beacon node unless there is only one.
+    pub fn note_fetch(&mut self, duty: Duty, source: Option<BeaconNodeId>, now: Time, spec: &Spec) {
+        if duty.kind != DutyKind::Proposer {
+            return;
+        }
+
+        let source = source.unwrap_or_default();
+        let own =
+            self.beacon_overview.as_ref().and_then(|overview| overview.local.get(usize::from(source.0)));
+        let is_unhealthy = own.is_some_and(|own| remedy(own.report.condition).is_some());
+        self.history.step(duty, now, spec, |steps, asked| {
+            let is_late = steps.decided.is_some() || asked > spec.attestation_due_ns(duty.slot) / 2_000_000;
+            steps.builds.entry(source).or_insert(Build {
+                asked,
+                is_excused: is_unhealthy || is_late,
+                ..Build::default()
+            });
+        });
+    }
+
+    pub(super) fn note_built(
+        &mut self,
+        duty: Duty,
+        source: BeaconNodeId,
+        content: &Content,
+        engine: &Engine,
+        now: Time,
+        spec: &Spec,
+    ) {
+        let Content::Proposer { proposal, .. } = content else { return };
+        self.history.step(duty, now, spec, |steps, at| {
+            let Some(build) = steps.builds.get_mut(&source) else { return };
+            build.built.get_or_insert(at);
+            build.is_empty = proposal.is_payload_empty();
+            build.pays_other_address = engine.pays_other_address(duty, content);
+        });
+    }
+
+    /// Notes how a request for a block has ended. If one of the node's beacon nodes has asked all builders, the slot has lost no bid.
+    pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
+        let party = Party::Builders(self.builders.asked.clone());
+        let latest = self.attempts.latest(&party, &Work::Bids);
+        if latest.is_none_or(|latest| latest.slot != slot || latest.fault.is_some()) {
+            self.attempts.note(party, Work::Bids, slot, lost.map(Fault::Bids));
+        }
+    }
+
+    /// Notes what a block has paid. A block that pays speaks only for its own builder and for the node that has chosen it.
+    pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
+        let builder = builder.filter(|name| self.builders.asked.contains(name)).cloned().map(Party::Builder);
+        let author =
+            self.history.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(|steps| steps.author);
+        let author =
+            author.and_then(|peer| self.peer_names.get(usize::from(peer.0))).cloned().map(Party::Peer);
+
+        let Some(loss) = loss else {
+            for party in builder.into_iter().chain(author) {
+                self.attempts.note(party, Work::Fees, slot, None);
+            }
+            return;
+        };
+        let party = match loss {
+            FeeLoss::BrokenPromise(_) => builder.or(author),
+            _ => author,
+        };
+        self.attempts.note(party.unwrap_or(Party::Cluster), Work::Fees, slot, Some(Fault::Fees(loss)));
+    }
+}

@@ -1,0 +1,36 @@
+//! Whether the chain's blocks reach this node before it has to attest. Each slot gives a sample, also with one validator.
+
+use duty::Time;
+use eth::{Slot, Spec};
+
+/// The finding begins when so many of the latest 32 blocks were late, and ends at half as many. A few are late for the whole network.
+const OFTEN_LATE: u32 = 16;
+
+/// The arrivals of the latest blocks, at whichever beacon node was first.
+#[derive(Debug, Default)]
+pub(crate) struct Heads {
+    latest: Slot,
+    /// One bit for each block, which is set if the block was late.
+    late: u32,
+    are_late: bool,
+}
+
+impl Heads {
+    pub(super) fn note(&mut self, slot: Slot, now: Time, spec: &Spec) {
+        // A beacon node that catches up announces old blocks, and has a finding of its own.
+        let present = spec.slot_at_ns(now.0);
+        if slot <= self.latest || slot > present || slot.0 + 1 < present.0 {
+            return;
+        }
+
+        let is_late = now.0 - spec.slot_start_ns(slot) > spec.attestation_due_ns(slot);
+        self.latest = slot;
+        self.late = self.late << 1 | u32::from(is_late);
+        let limit = if self.are_late { OFTEN_LATE / 2 } else { OFTEN_LATE };
+        self.are_late = self.late.count_ones() >= limit;
+    }
+
+    pub(crate) fn are_late(&self) -> bool {
+        self.are_late
+    }
+}

@@ -1,0 +1,115 @@
+//! What `phalanx check` finds out by trying, and the findings that follow from it. The crate `setup` makes the probes.
+//!
+//! Unlike a running node's diagnosis, this one also lists what is good. A finding's title names what was examined, and its remedy is
+//! the whole text.
+
+pub mod beacon_nodes;
+mod blocks;
+pub mod builders;
+pub mod chain_views;
+mod finding;
+mod gloas;
+pub mod machine;
+pub mod member;
+pub mod network;
+pub mod running_node;
+pub mod signers;
+
+use eth::{Slot, Spec};
+
+use self::beacon_nodes::BeaconNodes;
+use self::builders::Builders;
+use self::machine::Machine;
+use self::member::Member;
+use self::network::Port;
+use self::running_node::RunningNode;
+use crate::status::{Finding, Level};
+
+/// The results of all probes.
+pub struct Probes {
+    /// When they were made, in Unix seconds.
+    pub now: u64,
+    /// The clock, the disk and the proxy.
+    pub machine: Machine,
+    /// This node's beacon nodes.
+    pub beacon_nodes: BeaconNodes,
+    /// The builders that it asks.
+    pub builders: Builders,
+    /// Its port for peers.
+    pub port: Port,
+    /// What only a member of a cluster has.
+    pub cluster: Cluster,
+}
+
+/// What the node's files say of its cluster.
+pub enum Cluster {
+    /// The node has yet to join one, and its lock would have this path.
+    NotJoined(String),
+    /// The files cannot be used, for this reason.
+    Unusable(String),
+    /// The node is a member.
+    Joined(Box<Member>),
+}
+
+impl Probes {
+    /// One finding for each thing that was examined.
+    pub fn findings(&self) -> Vec<Finding> {
+        match &self.cluster {
+            Cluster::Joined(member) => self.of_member(member),
+            Cluster::Unusable(why) => self.without_cluster(unusable_files(why)),
+            Cluster::NotJoined(lock) => {
+                let step =
+                    "`phalanx up` makes it. If this node has a cluster, name its --data-dir or --lock-file";
+                let files = Finding::probed("cluster files", Level::Poor, format!("there is no {lock} yet"));
+                self.without_cluster(files.with_step(step))
+            }
+        }
+    }
+
+    fn without_cluster(&self, files: Finding) -> Vec<Finding> {
+        let mut findings = self.machine.findings(None);
+        findings.push(files);
+        findings.extend(self.beacon_nodes.findings(self.now, None));
+        findings.extend(self.builders.findings(self.beacon_nodes.spec.as_ref(), None));
+        findings.push(gloas::summary(self, None));
+        findings.push(self.port.finding(None));
+        findings
+    }
+
+    fn of_member(&self, member: &Member) -> Vec<Finding> {
+        let node = member.running_node.as_ref();
+        let spec = self.beacon_nodes.spec.as_ref();
+
+        let mut findings = self.machine.findings(node);
+        findings.extend(member.findings(spec.is_some()));
+        findings.extend(self.beacon_nodes.findings(self.now, node));
+        findings.push(member.spares(self.beacon_nodes.endpoints.len()));
+        findings.extend(node.iter().flat_map(|node| node.beacon_node_findings()));
+        findings.extend(self.builders.findings(spec, node));
+        findings.extend(gloas::findings(member, spec));
+        findings.extend(member.signers.findings(member.validators));
+        findings.push(gloas::summary(self, Some(member)));
+
+        // Such a node has opened no port and met no peer yet.
+        if let Some(waiting) = node.and_then(RunningNode::wait) {
+            findings.push(waiting);
+            return findings;
+        }
+
+        findings.push(self.port.finding(node));
+        findings.extend(network::findings(&member.peers, node.is_some()));
+        findings.push(blocks::finding(member, spec, self.now));
+        findings.extend(node.iter().flat_map(|node| node.verdict_findings()));
+        findings
+    }
+}
+
+/// The finding for cluster files with which no node can start.
+pub fn unusable_files(why: &str) -> Finding {
+    Finding::probed("cluster files", Level::Wrong, why)
+}
+
+/// The slot at a Unix time.
+fn slot_at(now: u64, spec: &Spec) -> Slot {
+    Slot(now.saturating_sub(spec.genesis.genesis_time).saturating_mul(1_000) / spec.slot_duration_ms.max(1))
+}

@@ -1,0 +1,309 @@
+//! The beacon nodes, each alone, and as much of a block's way through them as can be tried without harm.
+
+use std::time::Duration;
+
+use cluster::Network;
+use cluster::words::count;
+use eth::Spec;
+
+use super::chain_views::ChainViews;
+use super::running_node::RunningNode;
+use super::slot_at;
+use crate::gloas::{Gap, Grade, announcement_missed, missed_announcement};
+use crate::status::{Finding, Level, Subject};
+use crate::step::Step;
+use crate::words::listed;
+
+/// A beacon node that lags by more slots is syncing, whatever it says.
+const SYNCING_SLOTS: u64 = 32;
+
+const SLOW_ANSWER: Duration = Duration::from_millis(250);
+
+/// What was found out about a node's beacon nodes.
+#[derive(Default)]
+pub struct BeaconNodes {
+    /// Why the stored constants of the chain cannot be used. No beacon node is asked then.
+    pub chain_file_error: Option<String>,
+    /// The chain's configuration, if a beacon node reports it.
+    pub spec: Option<Spec>,
+    /// Each beacon node, in the configured order.
+    pub endpoints: Vec<Endpoint>,
+    /// What they see of the chain.
+    pub views: ChainViews,
+    /// What they lack for Gloas.
+    pub gloas_gaps: Vec<Gap>,
+}
+
+/// One beacon node.
+pub struct Endpoint {
+    /// Its address without secrets.
+    pub name: String,
+    /// The error says why it has not even told its chain.
+    pub answers: Result<Answers, String>,
+}
+
+/// The answers of one beacon node.
+pub struct Answers {
+    /// Its chain.
+    pub spec: Spec,
+    /// The error says why it has not told.
+    pub health: Result<Health, String>,
+    /// The error says why it does not list this epoch's proposers.
+    pub lists_proposers: Result<(), String>,
+    /// Whether a request with the size of ten blobs reaches it. `None` if that has not shown.
+    pub takes_large_requests: Option<bool>,
+}
+
+/// What a beacon node says of itself.
+#[derive(Default)]
+pub struct Health {
+    /// Its program and version.
+    pub version: Option<String>,
+    /// Its execution client.
+    pub execution_client: Option<String>,
+    /// How long it takes to answer.
+    pub latency: Duration,
+    /// How many peers it has.
+    pub peers: Option<u64>,
+    /// Whether it calls itself syncing.
+    pub is_syncing: bool,
+    /// How many slots it lacks, by its own word.
+    pub sync_distance: u64,
+    /// Whether it cannot reach its execution client.
+    pub is_execution_offline: bool,
+    /// Whether its execution client has not verified the head.
+    pub is_optimistic: bool,
+}
+
+impl BeaconNodes {
+    pub(super) fn findings(&self, now: u64, node: Option<&RunningNode>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        findings.extend(self.chain_file_error.iter().map(|why| Finding::probed("spec", Level::Wrong, why)));
+        for endpoint in &self.endpoints {
+            findings.extend(endpoint.findings(now));
+        }
+        let Some(spec) = &self.spec else { return findings };
+
+        findings.extend(self.views.findings(spec.slots_per_epoch));
+        findings.extend(self.building(node));
+        findings.extend(self.gloas_gaps.iter().map(|gap| Finding::of_gloas(&gap.advice())));
+        if missed_announcement(spec).is_some() {
+            findings.push(Finding::of_gloas(&announcement_missed()));
+        }
+        findings
+    }
+
+    /// A beacon node that does not answer has not been tested for Gloas.
+    pub(super) fn gloas_grades(&self) -> Vec<Grade> {
+        let mut grades: Vec<Grade> = self.gloas_gaps.iter().map(Gap::grade).collect();
+        if self.endpoints.iter().any(|endpoint| endpoint.answers.is_err()) {
+            grades.push(Grade::Unknown);
+        }
+        if self.spec.as_ref().and_then(missed_announcement).is_some() {
+            grades.push(Grade::Unmet);
+        }
+        grades
+    }
+
+    /// No block is requested as a trial, because Teku then loses the real block of that slot. So only real blocks count.
+    fn building(&self, node: Option<&RunningNode>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        let mut untested = Vec::new();
+        for Endpoint { name, .. } in self.endpoints.iter().filter(|endpoint| endpoint.answers.is_ok()) {
+            if let Some(slot) = node.and_then(|node| node.built_slot(name)) {
+                let seen = format!("{name} has built a good block for slot {slot}");
+                findings.push(Finding::probed("building", Level::Good, seen));
+            } else if !node.is_some_and(|node| node.remembers_failed_build(name)) {
+                untested.push(name.clone());
+            }
+        }
+
+        if !untested.is_empty() {
+            let seen = format!(
+                "building a block is untested at {}, because a trial can spoil a real one. The cluster's next block tests that, and \
+                 also its signing and its publication",
+                listed(untested.into_iter())
+            );
+            findings
+                .push(Finding { key: Subject::Untested, ..Finding::probed("next block", Level::Good, seen) });
+        }
+        findings
+    }
+}
+
+impl Endpoint {
+    fn findings(&self, now: u64) -> Vec<Finding> {
+        let name = &self.name;
+        let title = format!("beacon node {name}");
+        let answers = match &self.answers {
+            Ok(answers) => answers,
+            Err(why) => return vec![Finding::probed(title, Level::Wrong, why)],
+        };
+
+        let health = match &answers.health {
+            Ok(health) => health.finding(title),
+            Err(why) => Finding::probed(title, Level::Wrong, why),
+        };
+        let can_work = health.level != Level::Wrong;
+
+        let mut findings = vec![health, chain(name, &answers.spec), forks(name, &answers.spec, now)];
+        if can_work {
+            findings.push(answers.proposals(name));
+        }
+        findings
+    }
+}
+
+fn chain(name: &str, spec: &Spec) -> Finding {
+    let network = Network::from_fork_version(spec.genesis.genesis_fork_version)
+        .map_or_else(|| spec.config_name.clone(), |network| network.name.into_owned());
+    let seen = format!(
+        "{name} is on {network}, with {} slots of {} ms in an epoch",
+        spec.slots_per_epoch, spec.slot_duration_ms
+    );
+    Finding::probed("spec", Level::Good, seen)
+}
+
+fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
+    let Some(fork) = spec.fork_without_blocks() else {
+        return Finding::probed(
+            "forks",
+            Level::Good,
+            format!("this release knows all that {name} has scheduled"),
+        );
+    };
+
+    let has_begun = fork.epoch <= spec.epoch_of(slot_at(now, spec));
+    Finding::probed("forks", if has_begun { Level::Wrong } else { Level::Poor }, fork.to_string())
+}
+
+impl Answers {
+    fn proposals(&self, name: &str) -> Finding {
+        let title = format!("proposals at {name}");
+        if let Err(why) = &self.lists_proposers {
+            return Finding::probed(title, Level::Poor, format!("it does not list the proposers: {why}"))
+                .with_step("check its log, and that no proxy blocks the routes of validators");
+        }
+
+        match self.takes_large_requests {
+            Some(true) => Finding::probed(
+                title,
+                Level::Good,
+                "it lists the proposers, and takes a request with the size of ten blobs",
+            ),
+            Some(false) => {
+                let seen = "it or a proxy refuses a request with the size of ten blobs, so such a block cannot be published there";
+                Finding::probed(title, Level::Poor, seen)
+                    .with_step("raise the limit for the size of requests to 16 MiB")
+            }
+            None => Finding::probed(
+                title,
+                Level::Good,
+                "it lists the proposers; its limit for the size of requests is untested",
+            ),
+        }
+    }
+}
+
+impl Health {
+    fn finding(&self, title: String) -> Finding {
+        let mut seen = self.version.clone().unwrap_or_else(|| "unknown version".to_owned());
+        if let Some(client) = &self.execution_client {
+            seen.push_str(&format!(" with {client}"));
+        }
+        seen.push_str(&format!(", answers in {} ms", self.latency.as_millis()));
+        if let Some(peers) = self.peers {
+            seen.push_str(&format!(", {}", count(peers, "peer")));
+        }
+
+        match self.fault() {
+            Some((level, fault, step)) => {
+                Finding::probed(title, level, format!("{seen}; {fault}")).with_step(step)
+            }
+            None => Finding::probed(title, Level::Good, seen),
+        }
+    }
+
+    /// A fault that a running node can see too has the same step there.
+    fn fault(&self) -> Option<(Level, &'static str, Step)> {
+        if self.is_syncing || self.sync_distance > SYNCING_SLOTS {
+            Some((Level::Wrong, "it is syncing", Step::AwaitSync))
+        } else if self.is_execution_offline {
+            Some((Level::Wrong, "its execution client is offline", Step::RepairExecutionClient))
+        } else if self.is_optimistic {
+            Some((
+                Level::Wrong,
+                "its execution client has not verified the head yet",
+                Step::RepairExecutionClient,
+            ))
+        } else if self.peers == Some(0) {
+            Some((Level::Wrong, "it has no peers", "check its ports and its network".into()))
+        } else if self.latency > SLOW_ANSWER {
+            Some((Level::Poor, "it is slow", "use one on this machine or near it".into()))
+        } else {
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::beacon_nodes::Condition;
+    use serde_json::json;
+
+    use super::*;
+    use crate::samples::spec;
+
+    fn answers() -> Answers {
+        Answers {
+            spec: spec(),
+            health: Ok(Health::default()),
+            lists_proposers: Ok(()),
+            takes_large_requests: Some(true),
+        }
+    }
+
+    #[test]
+    fn a_probe_and_a_running_node_give_the_same_step() {
+        for (health, condition) in [
+            (Health { is_syncing: true, ..Health::default() }, Condition::Syncing),
+            (Health { is_execution_offline: true, ..Health::default() }, Condition::NoExecution),
+            (Health { is_optimistic: true, ..Health::default() }, Condition::NoExecution),
+        ] {
+            assert_eq!(Some(health.finding(String::new()).action), Step::of_condition(condition));
+        }
+    }
+
+    #[test]
+    fn a_refusal_on_the_way_of_a_block_is_a_warning() {
+        let without_proposers = Answers { lists_proposers: Err("status 403".to_owned()), ..answers() };
+        let with_limit = Answers { takes_large_requests: Some(false), ..answers() };
+        assert_eq!(
+            [answers(), without_proposers, with_limit].map(|answers| answers.proposals("a").level),
+            [Level::Good, Level::Poor, Level::Poor]
+        );
+    }
+
+    #[test]
+    fn building_is_untested_until_a_real_block_shows_its_result() {
+        let endpoints =
+            ["a", "b", "c"].map(|name| Endpoint { name: name.to_owned(), answers: Ok(answers()) });
+        let probed = BeaconNodes { endpoints: endpoints.into(), ..BeaconNodes::default() };
+        let [untested] = &probed.building(None)[..] else { panic!("one finding names all") };
+        assert!(untested.key == Subject::Untested && untested.remedy.contains("untested at a, b and c,"));
+
+        let status = json!({
+            "beacon_nodes": { "own": [{ "name": "a", "built_slot": "7" }, { "name": "b" }, { "name": "c" }] },
+            "verdict": { "troubles": [{ "key": "building/1" }] },
+        });
+        let node = RunningNode {
+            status: serde_json::from_value(status).expect("a status"),
+            ..RunningNode::default()
+        };
+        let [built, untested] = &probed.building(Some(&node))[..] else {
+            panic!("the verdict tells of the failure")
+        };
+        assert_eq!(built.remedy, "a has built a good block for slot 7");
+        assert!(untested.remedy.contains("untested at c,"));
+    }
+}

@@ -1,0 +1,143 @@
+//! The builders: whether the operators agree on using them, and whether those that are named answer.
+
+use std::time::Duration;
+
+use cluster::builders::{BUILDERS_MAX, Builder};
+use cluster::words::eth;
+use eth::Spec;
+
+use super::running_node::RunningNode;
+use crate::gloas::{Gap, Grade, begins, builders_unlisted};
+use crate::status::{Finding, Level};
+
+/// Beacon nodes wait about a second for a bid.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// What was found out about a node's builders.
+#[derive(Default)]
+pub struct Builders {
+    /// Whether the node takes builders' blocks.
+    pub is_on: bool,
+    /// Whether the cluster's list has a builder.
+    pub has_listed_builders: bool,
+    /// Whether the cluster or this operator has settled which builders are asked from Gloas on.
+    pub is_settled: bool,
+    /// The names of this operator's builders that the node does not ask.
+    pub unused: Vec<String>,
+    /// The builders that it asks.
+    pub asked: Vec<AskedBuilder>,
+    /// Whether the chain is too far from Gloas to know builders' keys.
+    pub is_before_keys: bool,
+}
+
+/// A builder that was asked for its status.
+pub struct AskedBuilder {
+    /// Its entry.
+    pub builder: Builder,
+    /// Its address without secrets.
+    pub address: String,
+    /// Whether its name is the host of that address.
+    pub is_named_by_host: bool,
+    /// How long it has taken to answer, or why it has not.
+    pub answer: Result<Duration, String>,
+    /// What is wrong with its keys.
+    pub gloas_gap: Option<Gap>,
+}
+
+impl Builders {
+    pub(super) fn findings(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Finding> {
+        let mut findings = vec![self.setting(node)];
+        // A running node names this in its verdict, together with what it knows of its peers.
+        if self.are_unlisted(spec) && node.is_none() {
+            findings.push(Finding::of_gloas(&builders_unlisted()));
+        }
+
+        for name in &self.unused {
+            let seen = format!(
+                "an entry for {name} is not used, because a later one has the same data or the node has {BUILDERS_MAX} builders already"
+            );
+            findings.push(Finding::probed("--builder-urls", Level::Poor, seen));
+        }
+        findings.extend(self.asked.iter().map(|asked| self.finding(asked, node)));
+        findings
+    }
+
+    /// A builder that does not answer has not been tested for Gloas.
+    pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
+        let mut grades: Vec<Grade> =
+            self.asked.iter().flat_map(|asked| &asked.gloas_gap).map(Gap::grade).collect();
+        if self.asked.iter().any(|asked| asked.answer.is_err()) {
+            grades.push(Grade::Unknown);
+        }
+        if self.are_unlisted(spec) && node.is_none() {
+            grades.push(Grade::Unmet);
+        }
+        grades
+    }
+
+    fn are_unlisted(&self, spec: Option<&Spec>) -> bool {
+        self.is_on && !self.is_settled && spec.and_then(begins).is_some()
+    }
+
+    fn setting(&self, node: Option<&RunningNode>) -> Finding {
+        const TITLE: &str = "builders";
+        if node.is_some_and(|node| node.metrics.builder_settings.contains(&!self.is_on)) {
+            return Finding::probed(
+                TITLE,
+                Level::Poor,
+                "the nodes differ in --builder-api, so blocks may be missed",
+            )
+            .with_step("set it alike at all");
+        }
+
+        let seen = if self.is_on {
+            "their blocks are taken; those that the beacon node itself names are not examined"
+        } else if self.has_listed_builders {
+            "the cluster's builders are asked from Gloas on, and none before"
+        } else {
+            "not used: the beacon node builds the blocks"
+        };
+        Finding::probed(TITLE, Level::Good, seen)
+    }
+
+    /// A builder that fails is never wrong, because the beacon node then builds the block.
+    fn finding(&self, asked: &AskedBuilder, node: Option<&RunningNode>) -> Finding {
+        let AskedBuilder { builder, address, .. } = asked;
+        let mut title = format!("builder {address}");
+        if !asked.is_named_by_host {
+            title.push_str(&format!(" for {}", builder.name()));
+        }
+
+        let has_broken_promise =
+            node.is_some_and(|node| node.status.promise_broken_by == Some(builder.name()));
+        let finding = match &asked.answer {
+            Err(why) => Finding::probed(title, Level::Poor, why)
+                .with_step("correct --builder-urls or the cluster's list, or leave this one out"),
+            Ok(took) if *took >= SLOW => Finding::probed(
+                title,
+                Level::Poor,
+                format!("answers in {} ms, too late for a bid", took.as_millis()),
+            )
+            .with_step("use a nearer one"),
+            Ok(_) if has_broken_promise => {
+                Finding::probed(title, Level::Poor, format!("{}, although it has broken one", trust(builder)))
+                    .with_step("`phalanx status` prints the command that ends this trust")
+            }
+            Ok(took) => {
+                let mut seen = format!("answers in {} ms; {}", took.as_millis(), trust(builder));
+                if self.is_before_keys && !builder.keys.is_empty() {
+                    seen.push_str("; its keys can be verified only from Gloas on");
+                }
+                Finding::probed(title, Level::Good, seen)
+            }
+        };
+        finding.with_gap(asked.gloas_gap.as_ref())
+    }
+}
+
+fn trust(builder: &Builder) -> String {
+    match builder.trusted_gwei {
+        0 => "its promises do not count".to_owned(),
+        gwei => format!("its promises count up to {} ETH", eth(gwei)),
+    }
+}

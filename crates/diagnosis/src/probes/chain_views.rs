@@ -1,0 +1,192 @@
+//! Compares the beacon nodes' heads with each other and with the clock, and their checkpoints with each other. A beacon node that has lost
+//! its execution client may fall behind and still call itself synced.
+
+use eth::{Checkpoint, Slot};
+
+use crate::beacon_nodes::source_and_target;
+use crate::status::{Finding, Level};
+use crate::step::Step;
+
+/// From so many slots on a head is behind another one. One block may always be on its way.
+const BEHIND_SLOTS: u64 = 2;
+
+/// So many slots in a row rarely lack their blocks.
+const FAR_BEHIND_SLOTS: u64 = 5;
+
+/// In so many slots at the start of an epoch a late block can make targets differ.
+const UNSETTLED_SLOTS: u64 = 2;
+
+/// Source and target.
+type Checkpoints = (Checkpoint, Checkpoint);
+
+/// What the beacon nodes have answered at the same moment.
+#[derive(Default)]
+pub struct ChainViews {
+    /// The slot of that moment.
+    pub slot: Slot,
+    /// The view of each one that has answered.
+    pub views: Vec<View>,
+}
+
+/// What one beacon node sees of the chain.
+pub struct View {
+    /// Its address without secrets.
+    pub name: String,
+    /// The slot of its head.
+    pub head: Slot,
+    /// The source and target of its attestation data. A single beacon node is not asked for them.
+    pub checkpoints: Option<Checkpoints>,
+}
+
+impl ChainViews {
+    pub(super) fn findings(&self, slots_per_epoch: u64) -> Vec<Finding> {
+        let mut findings: Vec<Finding> =
+            self.views.iter().map(|view| self.head(view, slots_per_epoch)).collect();
+
+        // Checkpoints that differ only because blocks are missing show no split.
+        let abreast: Vec<&View> = self.views.iter().filter(|view| self.lag(view) < BEHIND_SLOTS).collect();
+        if abreast.len() > 1 {
+            findings.push(checkpoints(&abreast, self.slot.0 % slots_per_epoch < UNSETTLED_SLOTS));
+        }
+        findings
+    }
+
+    /// The next slot may have begun while the answers were on their way.
+    fn is_possible(&self, view: &View) -> bool {
+        view.head.0 <= self.slot.0 + 1
+    }
+
+    fn newest(&self) -> Option<&View> {
+        self.views.iter().filter(|view| self.is_possible(view)).max_by_key(|view| view.head)
+    }
+
+    fn lag(&self, view: &View) -> u64 {
+        self.newest().map_or(0, |newest| newest.head.0.saturating_sub(view.head.0))
+    }
+
+    fn head(&self, view: &View, slots_per_epoch: u64) -> Finding {
+        let title = format!("head of {}", view.name);
+        let slot = view.head;
+        if !self.is_possible(view) {
+            return Finding::probed(title, Level::Wrong, format!("slot {slot}, which has not begun"))
+                .with_step("check the clocks of both machines");
+        }
+
+        let lag = self.lag(view);
+        if let Some(newest) = self.newest()
+            && lag >= BEHIND_SLOTS
+        {
+            let level = if lag >= FAR_BEHIND_SLOTS { Level::Wrong } else { Level::Poor };
+            return Finding::probed(title, level, format!("slot {slot}, {lag} slots behind {}", newest.name))
+                .with_step(Step::CatchUp);
+        }
+
+        let age = self.slot.0.saturating_sub(slot.0);
+        if age >= FAR_BEHIND_SLOTS {
+            let level = if age >= 2 * slots_per_epoch { Level::Wrong } else { Level::Poor };
+            return Finding::probed(title, level, format!("slot {slot}, {age} slots behind the clock"))
+                .with_step(Step::CompareWithExplorer);
+        }
+        Finding::probed(title, Level::Good, format!("slot {slot}"))
+    }
+}
+
+fn checkpoints(views: &[&View], is_unsettled: bool) -> Finding {
+    const TITLE: &str = "checkpoints";
+    let mut sides: Vec<(Option<Checkpoints>, Vec<&str>)> = Vec::new();
+    for view in views {
+        match sides.iter_mut().find(|side| side.0 == view.checkpoints) {
+            Some(side) => side.1.push(&view.name),
+            None => sides.push((view.checkpoints, vec![&view.name])),
+        }
+    }
+
+    let described = sides.iter().map(|(checkpoints, names)| {
+        format!(
+            "{} at {}",
+            checkpoints.map_or("no attestation data".to_owned(), source_and_target),
+            names.join(", ")
+        )
+    });
+    let seen = described.collect::<Vec<_>>().join("; ");
+
+    match sides.iter().filter(|side| side.0.is_some()).count() {
+        1 if sides.len() == 1 => Finding::probed(TITLE, Level::Good, seen),
+        0 | 1 => Finding::probed(TITLE, Level::Poor, seen)
+            .with_step("check the log and the load of a beacon node that gives none"),
+        _ if is_unsettled => Finding::probed(TITLE, Level::Poor, format!("they differ: {seen}"))
+            .with_step("the epoch has just begun, so check again in a minute"),
+        _ => {
+            Finding::probed(TITLE, Level::Wrong, format!("they differ: {seen}")).with_step(Step::SettleSplit)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Epoch, Root};
+
+    use super::*;
+
+    /// The findings on beacon nodes a, b and so on, each given by its head and the byte of its roots.
+    fn said(now: u64, nodes: &[(u64, Option<u8>)]) -> Vec<String> {
+        let view = |(name, (head, root)): (char, &(u64, Option<u8>))| {
+            let checkpoint = root.map(|root| Checkpoint { epoch: Epoch(3), root: Root([root; 32]) });
+            let checkpoints = checkpoint.map(|target| (Checkpoint::default(), target));
+            View { name: name.to_string(), head: Slot(*head), checkpoints }
+        };
+        let findings =
+            ChainViews { slot: Slot(now), views: ('a'..='z').zip(nodes).map(view).collect() }.findings(32);
+        findings
+            .iter()
+            .map(|Finding { title, level, remedy, .. }| format!("{level:?} {title}: {remedy}"))
+            .collect()
+    }
+
+    #[test]
+    fn a_head_behind_another_is_named_and_its_checkpoints_show_no_split() {
+        assert_eq!(
+            said(100, &[(90, Some(9)), (100, Some(1)), (99, Some(1))]),
+            [
+                "Wrong head of a: slot 90, 10 slots behind b. Check its execution client and its peers, even if it calls itself synced",
+                "Good head of b: slot 100",
+                "Good head of c: slot 99",
+                "Good checkpoints: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) at b, c",
+            ]
+        );
+        assert!(
+            said(100, &[(98, None), (100, None)])[0].starts_with("Poor head of a: slot 98, 2 slots behind b")
+        );
+    }
+
+    #[test]
+    fn a_single_head_is_held_against_the_clock_and_one_from_the_future_makes_no_other_look_behind() {
+        assert_eq!(said(100, &[(96, None)]), ["Good head of a: slot 96"]);
+        assert!(
+            said(100, &[(95, None)])[0]
+                .starts_with("Poor head of a: slot 95, 5 slots behind the clock. Compare")
+        );
+        assert!(
+            said(100, &[(36, None)])[0].starts_with("Wrong head of a: slot 36, 64 slots behind the clock")
+        );
+        assert_eq!(
+            said(100, &[(u64::MAX, None), (100, None)])[..2],
+            [
+                "Wrong head of a: slot 18446744073709551615, which has not begun. Check the clocks of both machines",
+                "Good head of b: slot 100",
+            ]
+        );
+    }
+
+    #[test]
+    fn different_checkpoints_are_wrong_unless_the_epoch_has_just_begun() {
+        assert_eq!(
+            said(98, &[(98, Some(1)), (98, Some(2))])[2],
+            "Wrong checkpoints: they differ: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) at a; source epoch 0 \
+             (0x00000000) and target epoch 3 (0x02020202) at b. Read docs/operate/chain-trouble.md before you change anything"
+        );
+        assert!(said(97, &[(97, Some(1)), (97, Some(2))])[2].starts_with("Poor checkpoints: they differ"));
+        let silent = &said(98, &[(98, Some(1)), (98, None)])[2];
+        assert!(silent.starts_with("Poor") && silent.contains("; no attestation data at b. "), "{silent}");
+    }
+}

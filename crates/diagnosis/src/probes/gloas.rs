@@ -1,0 +1,65 @@
+//! The readiness for Gloas: its summary, and the execution client and the validator client, which have no finding of their own.
+
+use eth::Spec;
+
+use super::Probes;
+use super::member::Member;
+use crate::gloas::{ForkReadiness, Gap, Grade, begins, first_epoch, fork_line, missed_announcement};
+use crate::status::{Finding, Level};
+use crate::words::{Advice, sentence};
+
+pub(super) fn findings(member: &Member, spec: Option<&Spec>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Some(advice) = member.execution_gap.as_ref().map(Gap::advice) {
+        let mut troubles = member.running_node.iter().flat_map(|node| &node.status.verdict.troubles);
+        if !troubles.any(|trouble| trouble.cause == sentence(&advice.cause)) {
+            findings.push(Finding::of_gloas(&advice));
+        }
+    }
+
+    if is_client_unseen(member, spec) {
+        findings.push(Finding::of_gloas(&Advice::new(
+            "it is unknown whether the validator client is ready for Gloas, because only a running node sees its settings",
+            "check again when both have run for an epoch",
+        )));
+    }
+    findings
+}
+
+fn is_client_unseen(member: &Member, spec: Option<&Spec>) -> bool {
+    spec.and_then(first_epoch).is_some() && member.signers.all.is_empty() && member.running_node.is_none()
+}
+
+/// The fork's line, from all probes and from what the running node knows.
+pub(super) fn summary(probes: &Probes, member: Option<&Member>) -> Finding {
+    const TITLE: &str = "fork readiness";
+    let Some(spec) = &probes.beacon_nodes.spec else {
+        return Finding::probed(
+            TITLE,
+            Level::Poor,
+            "Gloas is untested, because no beacon node tells its date",
+        );
+    };
+
+    let readiness = readiness(probes, member, spec);
+    let missed = missed_announcement(spec);
+    let has_date = missed.is_some() || begins(spec).is_some();
+    let level = if has_date && readiness != ForkReadiness::Ready { Level::Poor } else { Level::Good };
+    Finding::probed(TITLE, level, fork_line(begins(spec), missed, probes.now, readiness))
+}
+
+fn readiness(probes: &Probes, member: Option<&Member>, spec: &Spec) -> ForkReadiness {
+    let node = member.and_then(|member| member.running_node.as_ref());
+    let mut grades = probes.beacon_nodes.gloas_grades();
+    grades.extend(probes.builders.gloas_grades(Some(spec), node));
+    if let Some(member) = member {
+        grades.extend(member.signers.gloas_grades());
+        grades.extend(member.execution_gap.as_ref().map(Gap::grade));
+    }
+    if member.is_none_or(|member| is_client_unseen(member, Some(spec))) {
+        grades.push(Grade::Unknown);
+    }
+
+    let of_node = node.map_or(ForkReadiness::Ready, |node| node.status.verdict.gloas);
+    grades.into_iter().map(ForkReadiness::from).fold(of_node, Ord::max)
+}

@@ -1,0 +1,139 @@
+//! The machine: its clock, the disk of the slashing ledger, and its proxy.
+
+use std::time::Duration;
+
+use super::running_node::RunningNode;
+use crate::readiness::Readiness;
+use crate::risk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
+use crate::status::{Finding, Level};
+
+/// Each duty waits for one write to the disk.
+const SLOW_WRITE: Duration = Duration::from_millis(30);
+const TOO_SLOW_WRITE: Duration = Duration::from_millis(200);
+
+/// What was found out about the machine.
+pub struct Machine {
+    /// `None` if the system does not tell.
+    pub is_clock_synchronised: Option<bool>,
+    /// The disk of the slashing ledger.
+    pub disk: Disk,
+    /// The proxy that the environment names.
+    pub proxy: Option<Proxy>,
+}
+
+/// A disk. The errors are the system's.
+pub struct Disk {
+    /// The directory that was tried.
+    pub directory: String,
+    /// Its free bytes.
+    pub free_bytes: Result<u64, String>,
+    /// How long its durable writes take.
+    pub writes: Result<WriteTimes, String>,
+}
+
+/// The times of several durable writes.
+pub struct WriteTimes {
+    /// The usual one.
+    pub median: Duration,
+    /// The longest one.
+    pub slowest: Duration,
+}
+
+/// A proxy for outgoing requests.
+pub struct Proxy {
+    /// Whether the node uses it.
+    pub is_used: bool,
+    /// Its description, without secrets.
+    pub text: String,
+}
+
+impl Machine {
+    pub(super) fn findings(&self, node: Option<&RunningNode>) -> Vec<Finding> {
+        let mut findings = vec![self.clock(node), self.disk.space(), self.disk.speed()];
+        if let Some(Proxy { is_used, text }) = &self.proxy {
+            findings.push(Finding::probed("proxy", if *is_used { Level::Good } else { Level::Poor }, text));
+        }
+        findings
+    }
+
+    fn clock(&self, node: Option<&RunningNode>) -> Finding {
+        const TITLE: &str = "clock";
+        if node.is_some_and(|node| node.is(Readiness::ClockWrong)) {
+            return Finding::probed(TITLE, Level::Wrong, Readiness::ClockWrong.text());
+        }
+
+        match self.is_clock_synchronised {
+            Some(true) => Finding::probed(TITLE, Level::Good, "synchronised"),
+            Some(false) => Finding::probed(TITLE, Level::Wrong, "not synchronised")
+                .with_step("switch time synchronisation on (`timedatectl set-ntp true`)"),
+            None => Finding::probed(
+                TITLE,
+                Level::Poor,
+                "the system does not tell whether its clock is synchronised",
+            )
+            .with_step("make sure that it is"),
+        }
+    }
+}
+
+impl Disk {
+    fn space(&self) -> Finding {
+        const TITLE: &str = "disk space";
+        let free = match &self.free_bytes {
+            Ok(free) => *free,
+            Err(error) => {
+                return Finding::probed(TITLE, Level::Wrong, format!("{}: {error}", self.directory))
+                    .with_step("check the path, and that its disk is mounted");
+            }
+        };
+
+        let seen = format!("{:.1} GB free", free as f64 / 1e9);
+        if free >= LITTLE_SPACE {
+            return Finding::probed(TITLE, Level::Good, seen);
+        }
+        let level = if free < TOO_LITTLE_SPACE { Level::Wrong } else { Level::Poor };
+        Finding::probed(TITLE, level, seen).with_step("make room")
+    }
+
+    fn speed(&self) -> Finding {
+        const TITLE: &str = "disk sync";
+        let WriteTimes { median, slowest } = match &self.writes {
+            Ok(times) => times,
+            Err(error) => {
+                return Finding::probed(
+                    TITLE,
+                    Level::Wrong,
+                    format!("cannot write in {}: {error}", self.directory),
+                )
+                .with_step("check the path, and run this as the node's user");
+            }
+        };
+
+        let seen =
+            format!("{:.1} ms, at most {:.1} ms", median.as_secs_f64() * 1e3, slowest.as_secs_f64() * 1e3);
+        if *median <= SLOW_WRITE {
+            return Finding::probed(TITLE, Level::Good, seen);
+        }
+        let level = if *median > TOO_SLOW_WRITE { Level::Wrong } else { Level::Poor };
+        Finding::probed(TITLE, level, format!("{seen}: every attestation waits for it"))
+            .with_step("put the slashing ledger on a faster disk")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn levels(free_bytes: u64, median_ms: u64) -> [Level; 2] {
+        let writes = WriteTimes { median: Duration::from_millis(median_ms), slowest: Duration::from_secs(1) };
+        let disk = Disk { directory: ".".to_owned(), free_bytes: Ok(free_bytes), writes: Ok(writes) };
+        [disk.space().level, disk.speed().level]
+    }
+
+    #[test]
+    fn a_disk_is_graded_by_its_free_space_and_its_usual_write() {
+        assert_eq!(levels(LITTLE_SPACE, 30), [Level::Good; 2]);
+        assert_eq!(levels(TOO_LITTLE_SPACE, 200), [Level::Poor; 2]);
+        assert_eq!(levels(TOO_LITTLE_SPACE - 1, 201), [Level::Wrong; 2]);
+    }
+}

@@ -1,0 +1,170 @@
+//! What only a member of a cluster has: its cluster files, its slashing ledger and its confinement.
+
+use cluster::words::count;
+use qbft::PeerIndex;
+
+use super::network::Peers;
+use super::running_node::RunningNode;
+use super::signers::Signers;
+use crate::gloas::Gap;
+use crate::readiness::Readiness;
+use crate::status::{Finding, Level};
+
+/// What was found out about a node that has a cluster.
+pub struct Member {
+    /// Its position.
+    pub me: PeerIndex,
+    /// How many operators its lock has.
+    pub operators: usize,
+    /// How many of them a signature needs.
+    pub threshold: usize,
+    /// How many validators its lock has.
+    pub validators: usize,
+    /// What is wrong with each of its other files that is damaged.
+    pub damaged_files: Vec<String>,
+    /// Its slashing ledger.
+    pub ledger: Ledger,
+    /// Whether a start with its settings would be confined.
+    pub confinement: Confinement,
+    /// What signs with its key shares.
+    pub signers: Signers,
+    /// What its execution client lacks for Gloas.
+    pub execution_gap: Option<Gap>,
+    /// The ways to its peers.
+    pub peers: Peers,
+    /// Its uplink in Mbit/s, if its operator has told that.
+    pub uplink_mbit: Option<u32>,
+    /// What it says itself, if it runs.
+    pub running_node: Option<RunningNode>,
+}
+
+/// The slashing ledger, as a starting node would find it.
+pub enum Ledger {
+    /// The first start can create it.
+    ToBeCreated,
+    /// The file with this path opens.
+    Intact(String),
+    /// The node would refuse to start, with this message.
+    Refused(String),
+}
+
+/// Whether a node's network code is kept from its key shares.
+#[derive(Clone, Debug)]
+pub enum Confinement {
+    /// It is.
+    Confined {
+        /// Whether the node runs as root, for which the guarantee does not hold.
+        is_as_root: bool,
+    },
+    /// It is not.
+    Open {
+        /// The reason.
+        why: String,
+        /// Whether that is the operator's choice, or ends by itself.
+        is_meant: bool,
+    },
+    /// The node would refuse to start, with this message.
+    Refused(String),
+}
+
+impl Member {
+    pub(super) fn findings(&self, is_network_known: bool) -> Vec<Finding> {
+        let cluster = format!(
+            "{}, {}; this is operator {}",
+            count(self.validators, "validator"),
+            count(self.operators, "operator"),
+            self.me
+        );
+
+        let mut findings = vec![Finding::probed("cluster files", Level::Good, cluster)];
+        findings
+            .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
+        findings.push(self.ledger(is_network_known));
+        findings.push(self.confinement());
+        findings
+    }
+
+    /// How many failed nodes the cluster survives, and what a second beacon node adds.
+    pub(super) fn spares(&self, beacon_nodes: usize) -> Finding {
+        let own = match beacon_nodes {
+            0 | 1 => "This node has no second one: add one to --beacon-node-endpoints".to_owned(),
+            _ => format!("This node has {beacon_nodes}"),
+        };
+        Finding::probed("spares", Level::Good, format!("{}. {own}", survival(self.operators, self.threshold)))
+    }
+
+    fn ledger(&self, is_network_known: bool) -> Finding {
+        const TITLE: &str = "slashing ledger";
+        for state in [Readiness::LedgerClosed, Readiness::SharesExpired] {
+            if self.running_node.as_ref().is_some_and(|node| node.is(state)) {
+                return Finding::probed(TITLE, Level::Wrong, state.text());
+            }
+        }
+
+        let seen = match &self.ledger {
+            Ledger::Refused(why) => return Finding::probed(TITLE, Level::Wrong, why),
+            Ledger::ToBeCreated => "the first start creates it from the declared history".to_owned(),
+            Ledger::Intact(path) if is_network_known => {
+                format!("{path} is intact, and is of this cluster and network")
+            }
+            Ledger::Intact(path) => {
+                format!(
+                    "{path} is intact, and is of this cluster; its network can be told when a beacon node answers"
+                )
+            }
+        };
+        Finding::probed(TITLE, Level::Good, seen)
+    }
+
+    /// The running node has the last word, since a service may have another filter of system calls than this command.
+    fn confinement(&self) -> Finding {
+        let is_confined = self.running_node.as_ref().and_then(|node| node.metrics.is_confined);
+        let (level, text) = match (is_confined, &self.confinement) {
+            (Some(true) | None, Confinement::Confined { is_as_root: true }) => (
+                Level::Poor,
+                "the network code is confined, but as root that guarantees nothing. Run the node as another user",
+            ),
+            (Some(true), _) => (Level::Good, "the network code cannot read the key shares"),
+            (_, Confinement::Open { why, is_meant: true }) => (Level::Good, why.as_str()),
+            (_, Confinement::Open { why, is_meant: false }) => (Level::Poor, why.as_str()),
+            (_, Confinement::Refused(why)) => (Level::Wrong, why.as_str()),
+            (Some(false), Confinement::Confined { .. }) => (
+                Level::Poor,
+                "the network code runs in one process with the key shares, and the start of the node's log says why. A service of \
+                 systemd has to allow the system calls of Landlock and seccomp",
+            ),
+            (None, Confinement::Confined { .. }) => {
+                (Level::Good, "this machine can keep the network code from the key shares")
+            }
+        };
+        Finding::probed("confinement", level, text)
+    }
+}
+
+/// How many failed nodes a cluster survives. A stale beacon node stops its node, which never signs on its peers' word.
+pub fn survival(nodes: usize, threshold: usize) -> String {
+    let survived = match nodes.saturating_sub(threshold) {
+        0 => "no failed node".to_owned(),
+        spare => count(spare, "failed node"),
+    };
+    format!(
+        "This cluster of {} survives {survived}. A node whose only beacon node is stale or down counts as failed. A node with a second \
+         beacon node goes on, so the cluster then survives more faults",
+        count(nodes, "node")
+    )
+}
+
+/// For an operator who collects exit files, and lacks those of so many validators that can get one.
+pub fn exit_files(lacking: usize) -> Finding {
+    const TITLE: &str = "exit files";
+    if lacking == 0 {
+        return Finding::probed(
+            TITLE,
+            Level::Good,
+            "you have collected one of each validator that has an index",
+        );
+    }
+
+    let seen = format!("you collect exit files, and have none of {}", count(lacking, "validator"));
+    Finding::probed(TITLE, Level::Poor, seen).with_step("repeat `phalanx suggest exit-files`")
+}

@@ -1,0 +1,193 @@
+//! What only a running node knows. A probe cannot ask the peers itself: they would take it for a second node with the same key.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cluster::OperatorName;
+use eth::Slot;
+
+use crate::readiness::Readiness;
+use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Subject};
+
+/// The node that is examined.
+#[derive(Default)]
+pub struct RunningNode {
+    /// The data of its dashboard. It is empty while the node waits for a beacon node.
+    pub status: NodeStatus,
+    /// What its status lacks.
+    pub metrics: NodeMetrics,
+    /// Its title, while it waits for its key shares to begin.
+    pub starting_title: Option<String>,
+}
+
+/// What the metrics of every release tell about a node and its peers. Nodes go by their names there.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeMetrics {
+    /// The number of the node's [`Readiness`]. A later release may have numbers that this one lacks.
+    pub readiness: Option<i64>,
+    /// Whether a peer has reached the node's port from outside.
+    pub is_reached_from_outside: bool,
+    /// Whether the node's network code is confined. `None` for a release without confinement.
+    pub is_confined: Option<bool>,
+    /// The results of the pings to each peer.
+    pub pings: BTreeMap<String, Pings>,
+    /// The settings of `--builder-api` that occur in the cluster.
+    pub builder_settings: Vec<bool>,
+    /// The peers that speak only Charon's protocol. `None` if the node itself speaks only that protocol.
+    pub old_peers: Option<Vec<String>>,
+    /// The nodes whose validator clients sign only full blocks.
+    pub full_block_nodes: Vec<String>,
+}
+
+/// The results of the pings to one peer.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Pings {
+    /// Whether the peer has answered the latest ping.
+    pub is_answering: bool,
+    /// The mean round trip, if the peer has ever answered.
+    pub round_trip: Option<Duration>,
+}
+
+impl RunningNode {
+    /// Whether the node has this readiness.
+    pub fn is(&self, readiness: Readiness) -> bool {
+        self.metrics.readiness == Some(readiness as i64)
+    }
+
+    /// The operator of the node with this name, if the status has that node. An earlier release tells no nicknames.
+    pub fn operator(&self, name: &str) -> Option<String> {
+        let (position, peer) = self.status.peers.iter().enumerate().find(|(_, peer)| peer.name == name)?;
+        Some(peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(name).to_string()))
+    }
+
+    /// The mean round trip to a peer that answers pings.
+    pub fn round_trip(&self, peer: &str) -> Option<Duration> {
+        self.metrics.pings.get(peer).filter(|pings| pings.is_answering)?.round_trip
+    }
+
+    /// The finding of a node that has opened no port and met no peer yet.
+    pub fn wait(&self) -> Option<Finding> {
+        let seen = match &self.starting_title {
+            Some(title) => title,
+            None if self.is(Readiness::BeaconNodeDown) && self.status.peers.is_empty() => {
+                "the node still waits for a beacon node, so its port and its peers cannot be checked yet"
+            }
+            None => return None,
+        };
+        Some(starting(seen))
+    }
+
+    pub(super) fn has_a_peer(&self) -> bool {
+        self.metrics.pings.values().any(|pings| pings.is_answering)
+    }
+
+    pub(super) fn has_all_peers(&self) -> bool {
+        self.has_a_peer() && self.metrics.pings.values().all(|pings| pings.is_answering)
+    }
+
+    /// The nodes that keep the cluster on Charon's protocol.
+    pub(super) fn old_nodes(&self) -> Vec<String> {
+        match &self.metrics.old_peers {
+            Some(names) => self.operators(names),
+            None => vec!["this node".to_owned()],
+        }
+    }
+
+    /// The nodes whose validator clients sign only full blocks.
+    pub(super) fn full_block_nodes(&self) -> Vec<String> {
+        self.operators(&self.metrics.full_block_nodes)
+    }
+
+    fn operators(&self, names: &[String]) -> Vec<String> {
+        names.iter().map(|name| self.operator(name).unwrap_or_else(|| name.clone())).collect()
+    }
+
+    fn own_beacon_nodes(&self) -> impl Iterator<Item = &OwnBeaconNode> {
+        self.status.beacon_nodes.iter().flat_map(|nodes| &nodes.own)
+    }
+
+    /// The slot of the latest block of the beacon node with this name, if that block was good.
+    pub(super) fn built_slot(&self, name: &str) -> Option<Slot> {
+        self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
+    }
+
+    pub(super) fn remembers_failed_build(&self, name: &str) -> bool {
+        let position = self.own_beacon_nodes().position(|own| own.name == name);
+        position.is_some_and(|position| self.status.verdict.has(Subject::Building(position)))
+    }
+
+    /// The cluster's beacon nodes, in the sentences of the dashboard. Nothing if the node has not reviewed them yet.
+    pub(super) fn beacon_node_findings(&self) -> Vec<Finding> {
+        let Some(nodes) = &self.status.beacon_nodes else { return Vec::new() };
+        let mut findings = Vec::new();
+        for own in &nodes.own {
+            let level = if own.remedy.is_none() { Level::Good } else { Level::Poor };
+            findings.push(Finding::probed(format!("condition of {}", own.name), level, &own.line));
+        }
+
+        // Clients that are not known are nothing good, and the exposure names their operators.
+        let exposure = &nodes.exposure;
+        for operator in &nodes.operators {
+            if !operator.clients.is_empty() && !exposure.unknown.contains(&operator.name) {
+                let title = format!("clients of {}", operator.name);
+                findings.push(Finding::probed(title, Level::Good, operator.clients.join("; ")));
+            }
+        }
+
+        let is_safe =
+            exposure.harm == Harm::Nothing && exposure.unknown.is_empty() && !exposure.lacks_second_client;
+        let level = if is_safe { Level::Good } else { Level::Poor };
+        findings.extend(exposure.lines.iter().map(|line| Finding::probed("exposure", level, line)));
+        findings.extend(nodes.split.iter().map(|line| Finding::probed("split", Level::Wrong, line)));
+        findings
+    }
+
+    /// The node's own diagnosis. Only what keeps it from its duties is wrong here. Nothing for a release that tells no margin.
+    pub(super) fn verdict_findings(&self) -> Vec<Finding> {
+        let verdict = &self.status.verdict;
+        let Some(is_working) = verdict.is_working else { return Vec::new() };
+        let worst = if is_working { Level::Poor } else { Level::Wrong };
+
+        let mut findings = Vec::new();
+        if verdict.state == ClusterState::Starting && verdict.level != Level::Good && !is_working {
+            findings.push(starting(&verdict.title));
+        } else {
+            findings.push(Finding::probed("verdict", verdict.level.min(worst), &verdict.title));
+        }
+
+        let margin = &verdict.margin;
+        if margin.text != verdict.title {
+            let is_full = margin.nodes == margin.able.saturating_add(margin.starting);
+            findings.push(Finding::probed(
+                "margin",
+                if is_full { Level::Good } else { Level::Poor },
+                &margin.text,
+            ));
+        }
+
+        for trouble in &verdict.troubles {
+            findings.push(Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble)));
+        }
+        for task in verdict.tasks.iter().flatten() {
+            findings.push(Finding::probed("to do", Level::Poor, &task.remedy));
+        }
+        findings
+    }
+}
+
+/// Its level is wrong, so that no script takes a starting node for one that works.
+fn starting(seen: &str) -> Finding {
+    Finding { key: Subject::Starting, ..Finding::probed("verdict", Level::Wrong, seen) }
+}
+
+fn in_one_line(Finding { title, consequence, remedy, .. }: &Finding) -> String {
+    // A node of an earlier release tells no consequence, and the title of a loss is its consequence already.
+    if consequence.is_empty() || consequence.starts_with(title) {
+        format!("{title}. {remedy}")
+    } else {
+        format!("{title}. {consequence} {remedy}")
+    }
+}

@@ -1,0 +1,139 @@
+//! What signs with the node's key shares: its keystores and remote signers.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cluster::GroupKey;
+
+use crate::gloas::{Gap, Grade};
+use crate::status::{Finding, Level};
+
+/// What was found out about a node's signers.
+#[derive(Default)]
+pub struct Signers {
+    /// All that its settings name. Without any, a validator client has to sign.
+    pub all: Vec<Signer>,
+    /// Where the passwords of its keystores are.
+    pub passwords: Option<Passwords>,
+}
+
+/// Something that signs. Each error says why it cannot sign at all.
+pub enum Signer {
+    /// The node's keystores, with the validators whose key shares decrypt.
+    Keystores(Result<BTreeSet<GroupKey>, String>),
+    /// A remote signer.
+    Remote(Result<RemoteSigner, String>),
+}
+
+/// A remote signer that answers.
+pub struct RemoteSigner {
+    /// Its address without secrets.
+    pub name: String,
+    /// How long it has taken to list its keys.
+    pub latency: Duration,
+    /// The validators whose key shares it has.
+    pub keys: BTreeSet<GroupKey>,
+    /// What it lacks for Gloas.
+    pub gloas_gap: Option<Gap>,
+}
+
+/// Where the passwords of keystores are. It decides whether a copy of the node's directory has the key shares in the clear.
+pub enum Passwords {
+    /// Some keystores have a password file beside them.
+    Beside {
+        /// How many.
+        keystores: usize,
+        /// How many keystores there are.
+        of: usize,
+    },
+    /// All have one passphrase, whose file with this path lies beside them.
+    PassphraseBeside(String),
+    /// All have one passphrase, which is kept elsewhere.
+    PassphraseApart,
+}
+
+impl Signers {
+    pub(super) fn findings(&self, validators: usize) -> Vec<Finding> {
+        if self.all.is_empty() {
+            return vec![Finding::probed(
+                "keystores",
+                Level::Good,
+                "none are named, so a validator client has to sign",
+            )];
+        }
+
+        let covered: BTreeSet<&GroupKey> = self.all.iter().filter_map(Signer::keys).flatten().collect();
+        let signers = self.all.iter().map(|signer| signer.finding(covered.len(), validators));
+        signers.chain(self.passwords.as_ref().map(Passwords::finding)).collect()
+    }
+
+    /// A signer that cannot sign has not been tested for Gloas.
+    pub(super) fn gloas_grades(&self) -> impl Iterator<Item = Grade> {
+        self.all.iter().filter_map(|signer| match signer {
+            Signer::Keystores(Ok(_)) => None,
+            Signer::Remote(Ok(remote)) => remote.gloas_gap.as_ref().map(Gap::grade),
+            Signer::Keystores(Err(_)) | Signer::Remote(Err(_)) => Some(Grade::Unknown),
+        })
+    }
+}
+
+impl Signer {
+    fn keys(&self) -> Option<&BTreeSet<GroupKey>> {
+        match self {
+            Signer::Keystores(keys) => keys.as_ref().ok(),
+            Signer::Remote(remote) => remote.as_ref().ok().map(|remote| &remote.keys),
+        }
+    }
+
+    /// All signers together have the key shares of `covered` validators.
+    fn finding(&self, covered: usize, validators: usize) -> Finding {
+        let title = if matches!(self, Signer::Keystores(_)) { "keystores" } else { "remote signer" };
+        let (keys, how, gap) = match self {
+            Signer::Keystores(Err(why)) | Signer::Remote(Err(why)) => {
+                return Finding::probed(title, Level::Wrong, why);
+            }
+            Signer::Keystores(Ok(keys)) => (keys, "decrypt".to_owned(), None),
+            Signer::Remote(Ok(RemoteSigner { name, latency, keys, gloas_gap })) => {
+                (keys, format!("at {name}, which answers in {} ms", latency.as_millis()), gloas_gap.as_ref())
+            }
+        };
+
+        let seen = format!("{} of {validators} key shares {how}", keys.len());
+        let finding = if keys.is_empty() {
+            Finding::probed(title, Level::Wrong, seen).with_step("give it the keystores of this node")
+        } else if covered < validators {
+            Finding::probed(title, Level::Poor, seen)
+                .with_step("something else has to sign for the other validators")
+        } else {
+            Finding::probed(title, Level::Good, seen)
+        };
+        finding.with_gap(gap)
+    }
+}
+
+impl Passwords {
+    fn finding(&self) -> Finding {
+        const TITLE: &str = "passwords";
+        match self {
+            Passwords::Beside { keystores, of } => {
+                // That is the default, with which a node starts unattended. Only a mixture is most likely a mistake.
+                let level = if keystores == of { Level::Good } else { Level::Poor };
+                let seen = format!(
+                    "those of {keystores} of {of} keystores lie beside them, so a copy of these files has the key shares"
+                );
+                Finding::probed(TITLE, level, seen)
+                    .with_step("`phalanx keys encrypt` replaces them by one passphrase")
+            }
+            Passwords::PassphraseBeside(file) => {
+                let seen = format!(
+                    "the passphrase in {file} lies beside the keystores, so a copy of these files has the key shares"
+                );
+                Finding::probed(TITLE, Level::Poor, seen)
+                    .with_step("keep it in another place, or in a systemd credential")
+            }
+            Passwords::PassphraseApart => {
+                Finding::probed(TITLE, Level::Good, "one passphrase, which is not kept with the keystores")
+            }
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! Judges the parties of the duties that are over, so that the results outlast the history of the last epochs.
+
+use duty::{Duty, DutyKind, Reason, Time};
+use eth::{Slot, Spec};
+use qbft::PeerIndex;
+
+use crate::attempts::{BuildFault, Fault, Miss, Party, Work};
+use crate::facts::{Age, Facts, Tally};
+use crate::history::{Build, KINDS, Steps};
+use crate::identity::Identity;
+use crate::losses::{is_consequence, is_missed};
+use crate::nodes::Nodes;
+use crate::observations::Observations;
+use crate::status::NodeState;
+
+/// No beacon node is slow within this time, however short a test chain's slots are.
+const SLOW_BUILD_MS: i64 = 2_000;
+
+const BLOCK: Work = Work::Duty(DutyKind::Proposer);
+
+struct Review<'a> {
+    observed: &'a mut Observations,
+    identity: &'a Identity,
+    facts: &'a Facts,
+    nodes: Nodes,
+    now: Time,
+    spec: &'a Spec,
+}
+
+/// Brings the attempts of the node at position `me` up to date. It is called in the last third of each slot.
+pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
+    let facts = Facts::gather(identity, me, observed, now, spec);
+    let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::judge(&facts), now, spec };
+    review.judge_parties();
+    review.judge_cluster();
+    review.follow_accounts();
+    review.dismiss_removed_parties();
+    review.follow_peers();
+}
+
+impl Review<'_> {
+    fn is_able(&self, position: usize) -> bool {
+        self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
+    }
+
+    /// Each duty is judged once, because the nodes' states are known only for the present.
+    fn judge_parties(&mut self) {
+        let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
+        let mut ended = Vec::new();
+        for (duty, steps) in &mut self.observed.history.duties {
+            if duty.kind != DutyKind::Attester
+                && steps.is_witnessed.is_none()
+                && is_over(*duty, self.now, self.spec)
+            {
+                steps.is_witnessed = Some(is_witness);
+                ended.push((*duty, steps.clone()));
+            }
+        }
+
+        for (duty, steps) in ended {
+            self.judge_beacon_nodes(duty.slot, &steps);
+            // Some validator clients cannot aggregate in a cluster at all, and their operators could not end that finding.
+            if matches!(
+                duty.kind,
+                DutyKind::Proposer | DutyKind::Payload | DutyKind::SyncMessage | DutyKind::PayloadAttestation
+            ) {
+                self.judge_signers(duty, &steps);
+            }
+        }
+    }
+
+    fn judge_beacon_nodes(&mut self, slot: Slot, steps: &Steps) {
+        for (source, build) in &steps.builds {
+            let Some(name) = self.observed.beacon_endpoints.get(usize::from(source.0)) else { continue };
+            let fault = self.fault_of(slot, build);
+            // A beacon node may be right to refuse a block for a validator that a reorganisation has replaced.
+            let is_excused = build.is_excused || steps.missed.contains(&Reason::DutiesUnknown);
+            if fault.is_none() || !is_excused {
+                self.observed.attempts.note(
+                    Party::BeaconNode(name.clone()),
+                    BLOCK,
+                    slot,
+                    fault.map(Fault::Building),
+                );
+            }
+        }
+    }
+
+    fn fault_of(&self, slot: Slot, build: &Build) -> Option<BuildFault> {
+        let Some(built) = build.built else { return Some(BuildFault::NoBlock) };
+        let took_ms = built - build.asked;
+        if build.pays_other_address {
+            Some(BuildFault::FeeRecipient)
+        } else if took_ms > late_from_ms(slot, self.spec).max(SLOW_BUILD_MS) {
+            Some(BuildFault::Slow(took_ms))
+        } else if build.is_empty && self.observed.expects_transactions {
+            Some(BuildFault::Empty)
+        } else {
+            None
+        }
+    }
+
+    fn judge_signers(&mut self, duty: Duty, steps: &Steps) {
+        let Some(key) = steps.first_key else { return };
+        for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
+            let party = match &self.observed.signers {
+                _ if usize::from(peer.0) != self.facts.me => Party::Peer(name.clone()),
+                Some(signers) if signers.has_share_of(&key) => Party::Signer(signers.name_for(&key)),
+                _ => Party::ValidatorClient,
+            };
+
+            if steps.signers.contains(&peer.0) {
+                self.observed.attempts.note(party, Work::Duty(duty.kind), duty.slot, None);
+            } else if self.had_to_sign(peer, duty, steps) {
+                self.observed.attempts.note(party, Work::Duty(duty.kind), duty.slot, Some(Fault::Unsigned));
+            }
+        }
+    }
+
+    /// A node that was down, starting or in other trouble has had a finding of its own, which has ended with its cause.
+    fn had_to_sign(&self, peer: PeerIndex, duty: Duty, steps: &Steps) -> bool {
+        let position = usize::from(peer.0);
+        let was_signable = steps.complete.is_some()
+            || steps.missed.contains(&Reason::PartialsMissing)
+            || steps.missed.contains(&Reason::ValidatorClientSilent);
+        if !was_signable
+            || steps.are_peers_excused
+            || steps.is_witnessed != Some(true)
+            || !self.is_able(position)
+        {
+            return false;
+        }
+
+        if duty.kind == DutyKind::Payload {
+            let block = self.observed.history.duties.get(&Duty::new(duty.slot, DutyKind::Proposer));
+            if block.is_none_or(|block| !block.signers.contains(&peer.0)) {
+                return false;
+            }
+        }
+        if position == self.facts.me {
+            return duty.kind != DutyKind::Proposer || steps.is_permitted;
+        }
+
+        let node = &self.facts.nodes[position];
+        let linked = self.observed.liveness.answers_since(peer, self.now);
+        let has_begun = node.age == Age::Settled
+            || node.signed.iter().any(|(slot, has_signed)| *has_signed && *slot < duty.slot);
+        has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
+    }
+
+    /// The results are noted again in each review, because the chain may leave out what was published.
+    fn judge_cluster(&mut self) {
+        for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
+            for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
+                if !is_missed(tally) {
+                    self.observed.attempts.note(Party::Cluster, Work::Duty(kind), tally.slot, None);
+                } else if let Some(miss) = self.certain_miss(kind, tally) {
+                    self.observed.attempts.note(
+                        Party::Cluster,
+                        Work::Duty(kind),
+                        tally.slot,
+                        Some(Fault::Missed(miss)),
+                    );
+                }
+            }
+        }
+    }
+
+    /// `None` if the peers may have done the duty, or if another finding has told of its cause.
+    fn certain_miss(&self, kind: DutyKind, tally: &Tally) -> Option<Miss> {
+        let steps = self.observed.history.duties.get(&Duty::new(tally.slot, kind))?;
+        if steps.is_witnessed != Some(true) || tally.is_in_outage || is_consequence(tally) {
+            return None;
+        }
+
+        match (tally.reason, steps.published) {
+            (
+                Some(
+                    Reason::StartedLate | Reason::Switch | Reason::DutiesUnknown | Reason::PublicationUnseen,
+                ),
+                _,
+            ) => None,
+            (Some(reason), _) => Some(Miss::Reason(reason.code().to_owned())),
+            (None, Some(ms)) if kind == DutyKind::Proposer && ms > late_from_ms(tally.slot, self.spec) => {
+                Some(Miss::Late(ms))
+            }
+            (None, _) if tally.is_left_out => Some(Miss::LeftOut),
+            (None, _) => Some(Miss::Stalled(tally.stall)),
+        }
+    }
+
+    /// The chain has the last word on whether a block was missed.
+    fn follow_accounts(&mut self) {
+        let Some(block) = self.observed.latest_booked_block.clone() else { return };
+        let attempts = &mut self.observed.attempts;
+        let is_explained = attempts
+            .latest(&Party::Cluster, &BLOCK)
+            .is_some_and(|latest| latest.slot == block.slot && latest.fault.is_some());
+        if block.miss.is_none() || !is_explained {
+            attempts.note(Party::Cluster, BLOCK, block.slot, block.miss.map(Fault::Missed));
+        }
+    }
+
+    fn dismiss_removed_parties(&mut self) {
+        let Observations { attempts, beacon_endpoints, signers, builders, has_validator_api, .. } =
+            self.observed;
+        let signs_for_all =
+            signers.as_ref().is_some_and(|own| own.validator_count() >= self.identity.validators);
+        attempts.dismiss(|attempt| match &attempt.party {
+            Party::Cluster => false,
+            Party::BeaconNode(name) => !beacon_endpoints.contains(name),
+            Party::Signer(name) => signers.as_ref().is_none_or(|own| !own.includes(name)),
+            Party::ValidatorClient => !*has_validator_api || signs_for_all,
+            Party::Peer(name) => !self.identity.peers.contains(name),
+            Party::Builder(name) => !builders.asked.contains(name),
+            Party::Builders(names) => builders.asked != *names,
+        });
+    }
+
+    /// A peer's word ends only its missing signatures. It must not be able to hide fees that it has kept.
+    fn follow_peers(&mut self) {
+        for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
+            let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {
+                continue;
+            };
+            let party = Party::Peer(name.clone());
+            self.observed.attempts.dismiss(|attempt| {
+                attempt.party == party && attempt.slot <= slot && attempt.fault == Some(Fault::Unsigned)
+            });
+        }
+    }
+}
+
+/// Whether no further signature can count.
+fn is_over(duty: Duty, now: Time, spec: &Spec) -> bool {
+    let half_slots = if duty.kind == DutyKind::Proposer { 1 } else { 3 };
+    now.0 >= spec.slot_start_ns(duty.slot).saturating_add(half_slots * spec.slot_duration_ns() / 2)
+}
+
+/// A block needs about the last quarter of the time before the attestations to reach the attesters.
+fn late_from_ms(slot: Slot, spec: &Spec) -> i64 {
+    spec.attestation_due_ns(slot) / 1_000_000 * 3 / 4
+}

@@ -1,0 +1,193 @@
+//! Judges the share that the latest attestations have earned. It counts duties, so one rule serves one validator and a thousand.
+//!
+//! The rule is a cumulative sum (Page, 1954). A *stretch* begins with an epoch that loses more than is usual, and adds up the losses
+//! beyond the usual share. So a large loss shows within a few duties, and a small one within a day.
+
+use eth::Epoch;
+
+/// The latest epochs that are judged: two days on mainnet.
+pub const JUDGED_EPOCHS: u64 = 450;
+
+/// Losses are counted in thousandths of one attestation's reward. With its penalties, a missed attestation loses 1,740.
+const WHOLE: i64 = 1_000;
+
+/// What an attestation may lose on average.
+const USUAL_LOSS: i64 = 40;
+
+/// A stretch is poor once it has lost so much beyond that, without its two worst epochs. One incident can touch two epochs, whatever the
+/// number of validators. So it takes five missed attestations of one validator.
+const POOR_EXCESS: i64 = 4 * WHOLE;
+
+/// A stretch ends only after a pause in its losses that is so many times as long as usual.
+const PAUSES: usize = 3;
+
+/// A stretch has ended once the attestations have been spared so much of what they would have lost at its rate.
+const RECOVERY: i64 = 10 * WHOLE;
+
+/// The attestations of one slot share their fate, so an epoch counts for at most so many.
+const MOST_DUTIES: i64 = 32;
+
+/// What the attestations have earned that the chain has paid in one epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EpochRewards {
+    /// The epoch.
+    pub epoch: Epoch,
+    /// How many they are.
+    pub attestations: i64,
+    /// Their rewards without any loss.
+    pub possible_gwei: i64,
+    /// What they have lost, without the losses that the whole network shares.
+    pub lost_gwei: i64,
+}
+
+impl EpochRewards {
+    /// The loss of an average attestation.
+    fn loss(&self) -> i64 {
+        (self.lost_gwei.saturating_mul(WHOLE) / self.possible_gwei.max(1)).clamp(0, 2 * WHOLE)
+    }
+}
+
+/// What the accounts say of the latest attestations.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Earning {
+    /// How many epochs were judged.
+    pub epochs: usize,
+    /// Set while the attestations keep earning too little.
+    pub shortfall: Option<Shortfall>,
+}
+
+/// A lasting loss of rewards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shortfall {
+    /// The attestations since it began.
+    pub attestations: u64,
+    /// The share of their rewards that is lost. With penalties it can exceed a hundred.
+    pub lost_percent: i64,
+}
+
+#[derive(Default)]
+struct Stretch {
+    attestations: u64,
+    duties: i64,
+    lost: i64,
+    epochs: usize,
+    poor_epochs: usize,
+    good_epochs_in_a_row: usize,
+    /// The smaller one comes first.
+    worst_excesses: [i64; 2],
+    spared: i64,
+    is_poor: bool,
+}
+
+impl Stretch {
+    fn add(&mut self, rewards: &EpochRewards) {
+        let duties = rewards.attestations.min(MOST_DUTIES);
+        let loss = rewards.loss();
+        self.attestations = self.attestations.saturating_add(rewards.attestations.unsigned_abs());
+        self.epochs += 1;
+        self.duties += duties;
+        self.lost += duties * loss;
+        self.worst_excesses[0] = self.worst_excesses[0].max(duties * (loss - USUAL_LOSS));
+        self.worst_excesses.sort_unstable();
+
+        // Only losses below a third of the stretch's rate speak for a recovery.
+        self.spared = (self.spared + duties * (self.lost / self.duties - 3 * loss)).max(0);
+        if loss > USUAL_LOSS {
+            self.poor_epochs += 1;
+            self.good_epochs_in_a_row = 0;
+        } else {
+            self.good_epochs_in_a_row += 1;
+        }
+
+        let excess = self.lost - self.duties * USUAL_LOSS;
+        // A loss that comes in bursts has not ended in one of its usual pauses.
+        let usual_pause = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
+        let has_recovered =
+            self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= PAUSES * usual_pause;
+        if excess <= 0 || has_recovered {
+            *self = Stretch::default();
+        } else if excess - self.worst_excesses.iter().sum::<i64>() > POOR_EXCESS {
+            self.is_poor = true;
+        }
+    }
+}
+
+impl Earning {
+    /// Judges these epochs, the oldest first.
+    pub fn of(epochs: &[EpochRewards]) -> Earning {
+        let paid: Vec<_> = epochs.iter().filter(|it| it.attestations > 0 && it.possible_gwei > 0).collect();
+
+        // A stop that is over has had its own alarm. It counts as one lost epoch, however long it has lasted.
+        let mut stretch = Stretch::default();
+        let mut runs =
+            paid.chunk_by(|earlier, later| earlier.loss() >= WHOLE && later.loss() > USUAL_LOSS).peekable();
+        while let Some(run) = runs.next() {
+            let is_over = runs.peek().is_some();
+            let counted = if is_over { &run[..1] } else { run };
+            for rewards in counted {
+                stretch.add(rewards);
+            }
+        }
+
+        let mut earning = Earning { epochs: paid.len(), shortfall: None };
+        if stretch.is_poor {
+            let lost_percent = 100 * stretch.lost / (stretch.duties * WHOLE);
+            earning.shortfall = Some(Shortfall { attestations: stretch.attestations, lost_percent });
+        }
+        earning
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MISSED: i64 = 174;
+    const WRONG_HEAD: i64 = 26;
+
+    /// The epochs after which there is a finding, if each loses so many percent.
+    fn poor_epochs(attestations: i64, percents: &[i64]) -> Vec<usize> {
+        let epochs: Vec<_> = percents
+            .iter()
+            .map(|lost| EpochRewards { epoch: Epoch(0), attestations, possible_gwei: 100, lost_gwei: *lost })
+            .collect();
+        (1..=epochs.len()).filter(|end| Earning::of(&epochs[..*end]).shortfall.is_some()).collect()
+    }
+
+    #[test]
+    fn a_lasting_loss_is_found_within_a_day_and_stays_found() {
+        let one_in_17 = [[MISSED].as_slice(), &[0; 16]].concat();
+        for pattern in [&[10][..], &[WRONG_HEAD, 0], &[MISSED, 0, 0], &[MISSED], &one_in_17] {
+            let poor = poor_epochs(1, &pattern.repeat(450)[..450]);
+            assert!(poor[0] < 130 && poor.len() == 451 - poor[0], "{pattern:?}: {poor:?}");
+        }
+    }
+
+    #[test]
+    fn a_thousand_validators_show_a_loss_and_its_end_within_three_epochs() {
+        assert_eq!(poor_epochs(1_000, &[WRONG_HEAD, WRONG_HEAD, WRONG_HEAD, 0, 0, 0, 0]), [3, 4, 5]);
+    }
+
+    #[test]
+    fn the_same_small_loss_is_found_at_any_size_also_if_it_comes_in_bursts() {
+        let one_in_17 = [[MISSED].as_slice(), &[0; 16]].concat();
+        for validators in [1, 4, 32, 1_000] {
+            for pattern in [&[10][..], &[50, 0, 0, 0, 0], &one_in_17] {
+                assert!(
+                    !poor_epochs(validators, &pattern.repeat(225)[..225]).is_empty(),
+                    "{validators}: {pattern:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn one_incident_is_no_finding_once_it_is_over() {
+        for validators in [1, 1_000] {
+            assert!(poor_epochs(validators, &[0, 50, MISSED, 0, 0, 6, 0, 7]).is_empty());
+
+            let stop = [[50].as_slice(), &[MISSED; 20], &[50, 0, 0]].concat();
+            assert_eq!(poor_epochs(validators, &stop).last(), Some(&22));
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! What an operator does next. Code matches on the variants, and only screens use the words.
+
+use std::fmt;
+
+use duty::beacon_nodes::Condition;
+use duty::{DutyKind, Reason};
+use serde::{Deserialize, Serialize};
+
+use crate::readiness::Readiness;
+
+/// What a split asks of an operator.
+pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before you change anything.";
+
+/// The kinds of suggestions that a finding can advise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChangeKind {
+    /// A list of builders.
+    Builders,
+    /// The replacement of an operator.
+    ReplaceOperator,
+    /// Any other kind, or one that the node does not tell.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// The next step of a finding. Operators go by their names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Step {
+    /// Get a beacon node to answer.
+    StartBeaconNode,
+    /// Wait for a beacon node that is syncing.
+    AwaitSync,
+    /// Find out why a beacon node imports no blocks.
+    CatchUp,
+    /// The same while the beacon nodes have split.
+    CatchUpInSplit,
+    /// The same if no beacon node of the cluster imports blocks.
+    CompareWithExplorer,
+    /// Find out why a beacon node gives no usable answers.
+    RelieveBeaconNode,
+    /// Get an execution client to verify blocks.
+    RepairExecutionClient,
+    /// Find out which side of a split is right.
+    SettleSplit,
+    /// Get blocks to a beacon node sooner.
+    SpeedUpHeads,
+    /// Get a beacon node to pass on what it accepts.
+    ConnectBeaconNode,
+    /// Find out why a beacon node builds no block.
+    RepairBuilding,
+    /// Get a beacon node to build faster.
+    SpeedUpBuilding,
+    /// Get transactions to an execution client.
+    FillTransactionPool,
+    /// Get a beacon node to build for the cluster's fee recipient.
+    CorrectFeeRecipient,
+    /// Get whatever signs for this node to run, with all key shares.
+    StartSigner,
+    /// Find out why a signer that runs leaves out one kind of duty.
+    ReadSignerLog,
+    /// Connect this node.
+    CheckOwnNetwork,
+    /// Call the operators of all failed nodes.
+    CallOperators,
+    /// Have this operator start and connect its node.
+    AskToStart(String),
+    /// Have this operator follow its own finding.
+    AskForStatus(String),
+    /// The same while the beacon nodes have split.
+    AskForStatusInSplit(String),
+    /// The same for a node that does not sign.
+    AskToSign(String),
+    /// Stop a second node with the key of this node, or of that operator.
+    StopSecondNode(Option<String>),
+    /// Give the two-client rule a second client, or remove it.
+    SettleTwoClientRule,
+    /// Change nothing until the chain finalizes.
+    AwaitFinality,
+    /// Acknowledge the slashing of these validators.
+    ReleaseBrake(String),
+    /// Read the losses in the report.
+    ReadReport,
+    /// End what keeps the node from being ready.
+    BecomeReady(Readiness),
+    /// End the reason for which a duty of this kind was missed.
+    EndReason(Reason, DutyKind),
+    /// Suggest a change of this kind, as these words describe.
+    Suggest(ChangeKind, String),
+    /// A step on which no code depends.
+    Described(String),
+    /// The finding has come as JSON, which has only the words.
+    #[default]
+    Untold,
+}
+
+impl Step {
+    /// What ends a beacon node's condition. `None` if nothing is wrong.
+    pub const fn of_condition(condition: Condition) -> Option<Step> {
+        Some(match condition {
+            Condition::Healthy | Condition::Idle => return None,
+            Condition::Syncing => Step::AwaitSync,
+            Condition::Behind => Step::CatchUp,
+            Condition::Unreliable => Step::RelieveBeaconNode,
+            Condition::NoExecution => Step::RepairExecutionClient,
+            Condition::OtherFork => Step::SettleSplit,
+            Condition::Down => Step::StartBeaconNode,
+        })
+    }
+
+    pub(crate) fn suggest_builders(words: impl Into<String>) -> Step {
+        Step::Suggest(ChangeKind::Builders, words.into())
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let words: &str = match self {
+            Step::StartBeaconNode => "Check that it runs and can be reached.",
+            Step::AwaitSync => "Wait until it has synced.",
+            Step::CatchUp => "Check its execution client and its peers, even if it calls itself synced.",
+            Step::CatchUpInSplit => &format!(
+                "Find out from the logs of that beacon node and its execution client why it imports no block. {SPLIT_ADVICE}"
+            ),
+            Step::CompareWithExplorer => {
+                "Compare with a block explorer. If the chain goes on, check the beacon node's execution client and its peers."
+            }
+            Step::RelieveBeaconNode => "Check its log and its load.",
+            Step::RepairExecutionClient => "Check that its execution client runs and is synced.",
+            Step::SettleSplit => SPLIT_ADVICE,
+            Step::SpeedUpHeads => {
+                "Check the beacon node's peers, its line, and how long its execution client takes for a block."
+            }
+            Step::ConnectBeaconNode => "Check the beacon node and its peers.",
+            Step::RepairBuilding => {
+                "Find the error in the logs of that beacon node and its execution client."
+            }
+            Step::SpeedUpBuilding => {
+                "Check the load of the beacon node and its execution client, and how long its builders take."
+            }
+            Step::FillTransactionPool => {
+                "Check its execution client's peers, transaction pool and lowest accepted fee."
+            }
+            Step::CorrectFeeRecipient => {
+                "Make sure that no other program or setting gives it a fee recipient for these validators."
+            }
+            Step::StartSigner => "check that it runs and has all key shares of this node",
+            Step::ReadSignerLog => "Find the error in its log or in this node's, and update it if it is old.",
+            Step::CheckOwnNetwork => "Check this node's network first, and then call the other operators.",
+            Step::CallOperators => {
+                "Call the operators of the failed nodes now. Never start a second copy of a node."
+            }
+            Step::AskToStart(operator) => {
+                &format!("Ask {operator} to check that its node runs and has a network.")
+            }
+            Step::AskForStatus(operator) => {
+                &format!("Ask {operator} to run `phalanx status`, which names the remedy.")
+            }
+            Step::AskForStatusInSplit(operator) => {
+                &format!("Ask {operator} to run `phalanx status`. {SPLIT_ADVICE}")
+            }
+            Step::AskToSign(operator) => {
+                &format!("Ask {operator} to run `phalanx status`, and to check whatever signs for its node.")
+            }
+            Step::StopSecondNode(None) => "Stop one of the two nodes.",
+            Step::StopSecondNode(Some(operator)) => &format!("Ask {operator} to stop one of the two nodes."),
+            Step::SettleTwoClientRule => {
+                "Add a beacon node with other clients to the cluster, or have --two-client-rule removed."
+            }
+            Step::AwaitFinality => {
+                "Keep all nodes running, and put off restarts and changes until the chain finalizes. See docs/operate/chain-trouble.md."
+            }
+            Step::ReleaseBrake(validators) => &format!(
+                "find out with the other operators what else signs with the keys, and stop it. Only then does each operator run \
+                 `phalanx slashing resume --slashed {validators}`"
+            ),
+            Step::ReadReport => "Run `phalanx report`, which names the cause of each loss.",
+            Step::BecomeReady(readiness) => readiness.step(),
+            Step::EndReason(reason, kind) => cause_and_step(*reason, *kind).1,
+            Step::Suggest(_, words) | Step::Described(words) => words,
+            Step::Untold => "",
+        };
+        f.write_str(words)
+    }
+}
+
+/// The first sentence of a reason's text is its cause.
+pub(crate) fn cause_and_step(reason: Reason, kind: DutyKind) -> (&'static str, &'static str) {
+    let text = reason.text_for(kind);
+    text.split_once(". ").unwrap_or((text, "`phalanx replay --missed` shows each step"))
+}
+
+impl From<&str> for Step {
+    fn from(words: &str) -> Step {
+        Step::Described(words.to_owned())
+    }
+}
+
+impl From<String> for Step {
+    fn from(words: String) -> Step {
+        Step::Described(words)
+    }
+}

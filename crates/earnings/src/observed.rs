@@ -1,0 +1,56 @@
+//! Tells the diagnosis what the accounts show.
+
+use diagnosis::Observations;
+use diagnosis::attempts::{FeeLoss, Miss};
+use diagnosis::facts::BookedBlock;
+use duty::Reason;
+use eth::Slot;
+
+use crate::causes::ORPHANED;
+use crate::fees::{Fee, FeeOutcome};
+use crate::figures::{PaidDuty, Proposal, Summary};
+
+impl Summary {
+    /// Replaces what the diagnosis knows of the attestations' rewards and of the latest block.
+    pub fn report_to(&self, observed: &mut Observations) {
+        observed.earning = self.earning;
+        observed.latest_booked_block = self
+            .proposals
+            .first()
+            .map(|proposal| BookedBlock { slot: Slot(proposal.slot), miss: self.miss_of(proposal) });
+    }
+
+    fn miss_of(&self, proposal: &Proposal) -> Option<Miss> {
+        if !proposal.is_missed {
+            return None;
+        }
+
+        let loss = self.losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
+        let steps = proposal.steps.clone().unwrap_or_default();
+        Some(match steps.reason.as_deref().or(loss.map(|loss| loss.reason.as_str())) {
+            Some(code) if Reason::with_code(code).is_some() => Miss::Reason(code.to_owned()),
+            Some(ORPHANED) => Miss::LeftOut,
+            _ if steps.published_ms.is_some() => Miss::LeftOut,
+            _ => Miss::Unseen,
+        })
+    }
+}
+
+impl Fee {
+    /// Gives the diagnosis the result of this check.
+    pub fn report_to(&self, observed: &mut Observations) {
+        let loss = match self.outcome {
+            FeeOutcome::Unknown => return,
+            // That finding follows from the stored checks, and lasts as long as the trust.
+            FeeOutcome::Underpaid if self.is_trust_broken() => return,
+            FeeOutcome::Paid => None,
+            _ if self.is_promise_broken() => {
+                Some(FeeLoss::BrokenPromise(self.builder.clone().unwrap_or_default()))
+            }
+            FeeOutcome::Diverted => Some(FeeLoss::Diverted),
+            FeeOutcome::Underpaid => Some(FeeLoss::Underpaid),
+            FeeOutcome::Missing => Some(FeeLoss::Missing),
+        };
+        observed.note_fees(Slot(self.slot), self.builder.as_ref(), loss);
+    }
+}

@@ -1,0 +1,102 @@
+//! Stores the steps of each block beside its earnings, and compares the stored leaders with their turns.
+
+use std::sync::Arc;
+
+use diagnosis::BlockSteps;
+use duty::{Lead, LeaderShare};
+use earnings::{FileError, HistoryFile, Reader};
+use qbft::PeerIndex;
+use store::clock::unix_now;
+
+use crate::chain::ChainClient;
+
+pub(crate) struct BlockLog {
+    pub(super) chain: ChainClient,
+    pub(super) file: HistoryFile,
+    /// The names of the operators.
+    pub(super) names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
+}
+
+impl BlockLog {
+    /// Never returns.
+    pub(crate) async fn run(self) {
+        let mut stored: Vec<BlockSteps> = Vec::new();
+        loop {
+            self.chain.quiet_moment().await;
+            let recent = self.chain.config.status.read(BlockSteps::recent);
+            stored.retain(|steps| recent.iter().any(|other| other.slot == steps.slot));
+
+            for steps in recent {
+                if stored.contains(&steps) {
+                    continue;
+                }
+                let is_new = stored.iter().all(|other| other.slot != steps.slot);
+                match self.store(steps.clone(), is_new).await {
+                    Ok(()) => stored.push(steps),
+                    // The collector of earnings tells the operator if the file fails.
+                    Err(error) => {
+                        tracing::debug!(topic = "tracker", slot = steps.slot, %error, "cannot store the block's steps")
+                    }
+                }
+            }
+        }
+    }
+
+    async fn store(&self, steps: BlockSteps, is_new: bool) -> Result<(), FileError> {
+        let is_out_of_turn = is_new && steps.leader != steps.turn;
+        let file = self.file.clone();
+        let store = move || {
+            file.store_steps(&steps)?;
+            if is_out_of_turn {
+                Reader::open(file.path(), unix_now())?.latest_steps(LeaderShare::BLOCKS)
+            } else {
+                Ok(Vec::new())
+            }
+        };
+
+        let latest = tokio::task::spawn_blocking(store).await.map_err(std::io::Error::from)??;
+        self.compare_leaders(&latest);
+        Ok(())
+    }
+
+    fn compare_leaders(&self, latest: &[BlockSteps]) {
+        let peers = self.chain.config.status.read(|state| state.peer_names.clone());
+        let Some(LeaderShare { leader, led, turns, blocks }) = skewed_share(latest, &peers) else { return };
+
+        self.chain.config.metrics.skewed_share(leader);
+        let peer = (self.names)().into_iter().nth(leader.0.into()).unwrap_or_default();
+        tracing::warn!(
+            topic = "qbft", %peer, led, turns, blocks,
+            "one node leads more blocks than it has turns, and so chooses their builders. The beacon nodes of the leaders before it may be \
+             slow, or it keeps its votes from them: compare the operators' settings for builders, and the logs of skipped rounds"
+        );
+    }
+}
+
+/// Blocks of former operators are left out.
+fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
+    let position = |name: &Option<String>| {
+        let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;
+        Some(PeerIndex(position))
+    };
+    let leads = latest
+        .iter()
+        .filter_map(|steps| Some(Lead { turn: position(&steps.turn)?, leader: position(&steps.leader)? }));
+    LeaderShare::if_skewed(&leads.collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_leaders_count_at_their_present_positions() {
+        let latest = [("a", "b"), ("former", "b"), ("a", "b")].map(|(turn, leader)| BlockSteps {
+            turn: Some(turn.into()),
+            leader: Some(leader.into()),
+            ..BlockSteps::default()
+        });
+        let expected = LeaderShare { leader: PeerIndex(0), led: 2, turns: 0, blocks: 2 };
+        assert_eq!(skewed_share(&latest, &["b", "a"].map(String::from)), Some(expected));
+    }
+}

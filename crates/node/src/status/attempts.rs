@@ -1,0 +1,100 @@
+//! Keeps the parties' latest attempts up to date and on the disk. No duty waits for any of this.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::builders::Builder;
+use diagnosis::attempts::{Attempt, Attempts};
+use diagnosis::{Identity, Observations, review};
+use eth::Slot;
+use qbft::PeerIndex;
+use store::DataDirectory;
+use tokio::task::spawn_blocking;
+
+use super::Status;
+use crate::chain::ChainClient;
+
+/// Proposer preferences are signed up to two epochs before their slot.
+const EPOCHS_AHEAD: u64 = 3;
+
+const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+
+/// Never returns.
+pub(crate) async fn keep(chain: ChainClient, identity: Identity, me: PeerIndex, data: DataDirectory) {
+    note_builders(&chain);
+    restore(&chain, data.clone()).await;
+    tokio::join!(
+        review_each_slot(&chain, &identity, me),
+        follow_files(Arc::clone(&chain.config.status), data)
+    );
+}
+
+async fn restore(chain: &ChainClient, data: DataDirectory) {
+    let read = spawn_blocking(move || (store::attempts::read(&data), store::attempts::dismissed(&data)));
+    let Ok((stored, dismissed)) = read.await else { return };
+    let stored = stored.unwrap_or_else(|error| {
+        tracing::warn!(topic = "tracker", %error, "earlier failures are forgotten; duties are not affected");
+        Vec::new()
+    });
+
+    let last = Slot(chain.current_slot().0 + EPOCHS_AHEAD * chain.config.spec.slots_per_epoch);
+    let mut attempts = Attempts::restore(stored, last);
+    attempts.dismiss(|attempt| dismissed.contains(&attempt.slot));
+    chain.config.status.update(|state| {
+        for Attempt { party, work, slot, fault, .. } in state.attempts.all().iter().cloned() {
+            attempts.note(party, work, slot, fault);
+        }
+        state.attempts = attempts;
+    });
+}
+
+fn note_builders(chain: &ChainClient) {
+    let asked = chain.config.builders.asked().iter().map(Builder::name).collect();
+    chain.config.status.update(|state| state.builders.asked = asked);
+}
+
+async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerIndex) {
+    let config = &chain.config;
+    loop {
+        chain.quiet_moment().await;
+        note_builders(chain);
+        config.status.update(|state| review(identity, me.0.into(), state, config.clock.now(), &config.spec));
+    }
+}
+
+/// A cluster without failures causes no access to the disk.
+async fn follow_files(status: Arc<Status>, data: DataDirectory) {
+    let mut stored = status.read(open_faults);
+    let mut has_warned = false;
+    loop {
+        tokio::time::sleep(BETWEEN_LOOKS).await;
+        if status.read(|state| state.attempts.failures().next().is_some()) {
+            let data = data.clone();
+            let dismissed =
+                spawn_blocking(move || store::attempts::dismissed(&data)).await.unwrap_or_default();
+            status.update(|state| state.attempts.dismiss(|attempt| dismissed.contains(&attempt.slot)));
+        }
+
+        let faults = status.read(open_faults);
+        if faults == stored {
+            continue;
+        }
+        let all = status.read(|state| state.attempts.all().to_vec());
+        let data = data.clone();
+        match spawn_blocking(move || store::attempts::write(&data, &all)).await {
+            Ok(Ok(())) => {
+                stored = faults;
+                has_warned = false;
+            }
+            Ok(Err(error)) if !has_warned => {
+                has_warned = true;
+                tracing::warn!(topic = "tracker", %error, "a restart would forget the latest failures; duties are not affected");
+            }
+            _ => {}
+        }
+    }
+}
+
+fn open_faults(observed: &Observations) -> Vec<Attempt> {
+    observed.attempts.all().iter().filter(|attempt| attempt.has_open_fault()).cloned().collect()
+}

@@ -1,0 +1,131 @@
+//! Asks the beacon nodes, each alone, and then all that answer at the same moment.
+
+use std::time::Instant;
+
+use beacon::client::{Client, ClientConfig};
+use diagnosis::gloas::{first_epoch, missed_announcement};
+use diagnosis::probes::beacon_nodes::{Answers, BeaconNodes, Endpoint, Health};
+use diagnosis::probes::chain_views::{ChainViews, View};
+use eth::{CommitteeIndex, Fork, Spec, Version};
+use futures::future::{join, join_all};
+use https::web;
+use prometheus_client::registry::Registry;
+use store::chain_file::ChainFile;
+use store::clock::{Clock, EpochClock};
+use url::Url;
+
+use super::Config;
+use crate::gloas::test_beacon_node;
+
+/// Requests that are measured.
+const REQUESTS: u32 = 5;
+
+/// Also returns a client of each beacon node that has told its chain.
+pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconNodes, Vec<Client>) {
+    let chain = match network.map_or(Ok(None), |network| ChainFile::of(&config.files.data).known(network)) {
+        Ok(chain) => chain,
+        Err(error) => {
+            return (
+                BeaconNodes { chain_file_error: Some(error.to_string()), ..BeaconNodes::default() },
+                Vec::new(),
+            );
+        }
+    };
+    let settings = ClientConfig {
+        headers: config.beacon_node_headers.clone(),
+        genesis_fork_version: network,
+        chain,
+        timeout: config.beacon_node_timeout,
+        ..ClientConfig::default()
+    };
+
+    let usual = config.beacon_node_endpoints.iter().chain(&config.fallback_beacon_node_endpoints);
+    let asked = usual
+        .chain(&config.spare_beacon_node_endpoints)
+        .map(|url| ask(url, settings.clone(), config.spare_beacon_node_endpoints.contains(url)));
+    let (endpoints, clients): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    let clients: Vec<Client> = clients.into_iter().flatten().collect();
+
+    let mut probed = BeaconNodes { spec: best_spec(&endpoints), endpoints, ..BeaconNodes::default() };
+    if let Some(spec) = &probed.spec {
+        probed.views = views(&clients, spec).await;
+        let gaps = join_all(clients.iter().map(|client| test_beacon_node(client, 0, spec))).await;
+        probed.gloas_gaps = gaps.into_iter().flatten().collect();
+    }
+    (probed, clients)
+}
+
+/// If the first beacon node is outdated, the other parties still have to be tested for Gloas.
+fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
+    let specs: Vec<&Spec> =
+        endpoints.iter().flat_map(|endpoint| &endpoint.answers).map(|answers| &answers.spec).collect();
+    let updated =
+        specs.iter().find(|spec| first_epoch(spec).is_some() && missed_announcement(spec).is_none());
+    updated.or(specs.first()).copied().cloned()
+}
+
+async fn ask(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Option<Client>) {
+    let client = match Client::new(
+        ClientConfig { endpoints: vec![url.clone()], ..settings },
+        &mut Registry::default(),
+    ) {
+        Ok(client) => client,
+        Err(error) => return (Endpoint { name: web::shown(url), answers: Err(error.to_string()) }, None),
+    };
+    let name = client.endpoints().concat();
+    let spec = match client.spec().await {
+        Ok(spec) => spec,
+        Err(error) => return (Endpoint { name, answers: Err(error.to_string()) }, None),
+    };
+
+    let health = health(&client).await;
+    let proposers = client.proposer_duties(EpochClock::of(&spec).current_epoch()).await;
+    // A spare's provider may charge for each byte.
+    let takes_large_requests = if is_spare { None } else { client.takes_large_requests(0).await };
+
+    let lists_proposers = proposers.map(drop).map_err(|error| error.to_string());
+    (
+        Endpoint { name, answers: Ok(Answers { spec, health, lists_proposers, takes_large_requests }) },
+        Some(client),
+    )
+}
+
+async fn health(client: &Client) -> Result<Health, String> {
+    let version = client.version().await.ok();
+
+    let began = Instant::now();
+    let mut syncing = client.syncing().await.map_err(|error| error.to_string())?;
+    for _ in 1..REQUESTS {
+        syncing = client.syncing().await.map_err(|error| error.to_string())?;
+    }
+    let latency = began.elapsed() / REQUESTS;
+
+    let execution = client.clients_at(0).await.ok().and_then(|names| names.execution);
+    Ok(Health {
+        version,
+        execution_client: execution.map(|client| client.name.to_string()),
+        latency,
+        peers: client.peer_count().await.ok().map(|count| count.connected),
+        is_syncing: syncing.is_syncing,
+        sync_distance: syncing.sync_distance.0,
+        is_execution_offline: syncing.el_offline,
+        is_optimistic: syncing.is_optimistic,
+    })
+}
+
+/// Asks all beacon nodes at the same moment, so that no block arrives between their answers. Each client has one endpoint.
+async fn views(clients: &[Client], spec: &Spec) -> ChainViews {
+    let slot = spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0);
+    let committee =
+        if spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas { Some(CommitteeIndex(0)) } else { None };
+
+    let views = clients.iter().map(async |client| {
+        let data = async {
+            if clients.len() > 1 { client.attestation_data_at(0, slot, committee).await.ok() } else { None }
+        };
+        let (syncing, data) = join(client.syncing_at(0), data).await;
+        let checkpoints = data.map(|data| (data.source, data.target));
+        Some(View { name: client.endpoints().concat(), head: syncing.ok()?.head_slot, checkpoints })
+    });
+    ChainViews { slot, views: join_all(views).await.into_iter().flatten().collect() }
+}

@@ -1,0 +1,97 @@
+//! The two files of remembered failures. The node writes its parties' latest attempts, and the operator's command writes the slots
+//! whose failures are dismissed. So neither writer overwrites the other. No duty depends on either file.
+
+use std::collections::BTreeSet;
+
+use eth::Slot;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
+
+/// The size limit for each file. A node writes about 20 KiB.
+const MAX_BYTES: usize = 4 << 20;
+
+/// The most dismissed slots that are kept. The node stores each dismissal with its attempt.
+const MOST_SLOTS: usize = 1_024;
+
+/// The operator's command and the node may run as different users.
+const MODE: u32 = 0o644;
+
+/// Reads the attempts, without those that only another release knows.
+///
+/// # Errors
+/// The file exists, and cannot be read or is no list.
+pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> {
+    read_list(data, names::ATTEMPTS)
+}
+
+/// Replaces the attempts.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write<T: Serialize>(data: &DataDirectory, attempts: &[T]) -> Result<(), Error> {
+    write_list(data, names::ATTEMPTS, attempts)
+}
+
+/// The slots whose failures the operator has dismissed. A damaged file dismisses nothing.
+pub fn dismissed(data: &DataDirectory) -> BTreeSet<Slot> {
+    read_list(data, names::DISMISSED).unwrap_or_default().into_iter().collect()
+}
+
+/// Dismisses the failures of one more slot.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn dismiss(data: &DataDirectory, slot: Slot) -> Result<(), Error> {
+    let earlier = dismissed(data).into_iter().rev().filter(|other| *other != slot);
+    let slots: Vec<Slot> = [slot].into_iter().chain(earlier).take(MOST_SLOTS).collect();
+    write_list(data, names::DISMISSED, &slots)
+}
+
+fn read_list<T: DeserializeOwned>(data: &DataDirectory, name: &'static str) -> Result<Vec<T>, Error> {
+    const WHAT: &str = "list of failures";
+    let path = data.path(name);
+    if !ledger_setup::exists(&path)? {
+        return Ok(Vec::new());
+    }
+
+    let json = cluster_files::read(WHAT, &path, "Delete the link", MAX_BYTES)?;
+    let items: Vec<serde_json::Value> = serde_json::from_slice(&json).map_err(|error| Error::Invalid {
+        what: WHAT,
+        path,
+        why: format!("{error}. Delete the file"),
+    })?;
+    Ok(items.into_iter().filter_map(|item| serde_json::from_value(item).ok()).collect())
+}
+
+fn write_list<T: Serialize>(data: &DataDirectory, name: &'static str, items: &[T]) -> Result<(), Error> {
+    let json = serde_json::to_vec(items).expect("numbers and texts are representable in JSON");
+    directory::replace_file(&data.path(name), &json, MODE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dismissals_keep_their_format_and_replace_a_damaged_file() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        let file = place.path().join("dismissed-failures.json");
+        std::fs::write(&file, "[\"3").expect("written");
+        assert!(dismissed(&data).is_empty());
+
+        for slot in [7, 9, 9] {
+            dismiss(&data, Slot(slot)).expect("written");
+        }
+        assert_eq!(std::fs::read_to_string(&file).expect("read"), r#"["9","7"]"#);
+    }
+
+    #[test]
+    fn an_unknown_entry_costs_no_other() {
+        let place = tempfile::tempdir().expect("a directory");
+        std::fs::write(place.path().join("attempts.json"), r#"[1, {"newer": true}, 2]"#).expect("written");
+        assert_eq!(read::<u8>(&DataDirectory::at(place.path())).expect("a list"), [1, 2]);
+    }
+}

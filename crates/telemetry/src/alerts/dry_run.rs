@@ -1,0 +1,68 @@
+//! The alerts of a simulated node, which has neither a clock nor a receiver.
+
+use std::collections::BTreeSet;
+
+use diagnosis::Facts;
+use diagnosis::status::Level;
+use earnings::Latest;
+use eth::{Slot, Spec};
+
+use super::scheduler::AlertScheduler;
+use super::situation::{Situation, Sources};
+
+/// Decides like a running node, and only lists what it would send.
+#[derive(Debug)]
+pub struct DryRun {
+    scheduler: AlertScheduler,
+    started: u64,
+    now: u64,
+    blind_until: Slot,
+    /// The keys of all alerts so far that were no good news.
+    pub alarms: Vec<String>,
+}
+
+impl DryRun {
+    /// The alerts of a node that starts for the first time, at this Unix time.
+    pub fn new(now: u64) -> DryRun {
+        DryRun {
+            scheduler: AlertScheduler::new(None, now),
+            started: now,
+            now,
+            blind_until: Slot(0),
+            alarms: Vec::new(),
+        }
+    }
+
+    /// Keeps only what a node stores.
+    pub fn restart(&mut self, now: u64) {
+        let scheduler = AlertScheduler::new(Some(self.scheduler.memory().clone()), now);
+        *self = DryRun { scheduler, alarms: std::mem::take(&mut self.alarms), ..DryRun::new(now) };
+    }
+
+    /// Runs until the moment of these facts, as if they had held since the last call.
+    pub fn run_until(&mut self, facts: Facts, earnings: &Latest, spec: &Spec) {
+        let end = facts.now;
+        let slots_since = |time: u64| end.saturating_sub(time) * 1_000 / spec.slot_duration_ms;
+        let summary = earnings.summary();
+        let situation = Situation::of(Sources {
+            facts,
+            peer_names: &[],
+            spec,
+            slot: Slot(slots_since(spec.genesis.genesis_time)),
+            slots_since_start: slots_since(self.started),
+            blind_until: self.blind_until,
+            earnings: summary.as_deref(),
+            fees: earnings.fees(),
+            validators: &[],
+            own_exits: BTreeSet::new(),
+        });
+        self.blind_until = situation.blind_until;
+
+        while self.now < end {
+            self.now += 1;
+            let alerts =
+                self.scheduler.step(self.now, &situation).into_iter().flat_map(|message| message.alerts);
+            self.alarms.extend(alerts.filter(|alert| alert.level != Level::Good).map(|alert| alert.key));
+        }
+    }
+}
