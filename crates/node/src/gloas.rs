@@ -1,4 +1,4 @@
-//! Keeps the readiness for Gloas in the node's status up to date (docs/operate/gloas-readiness.md). `setup::gloas` has the tests that
+//! Keeps the readiness for Gloas in the node's status up to date (docs/operate/gloas.md). `setup::gloas` has the tests that
 //! need no running node. The tests run side by side, and no duty waits for one.
 
 mod builders;

@@ -1,4 +1,4 @@
-//! Tests whether a node's parties are ready for Gloas (docs/operate/gloas-readiness.md). `phalanx check` runs these tests once, and a
+//! Tests whether a node's parties are ready for Gloas (docs/operate/gloas.md). `phalanx check` runs these tests once, and a
 //! running node repeats them. Each test ends within seconds, and returns the gap that it has found.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! A *gap* is a condition for earning under Gloas that a party is not known to meet (docs/operate/gloas-readiness.md).
+//! A *gap* is a condition for earning under Gloas that a party is not known to meet (docs/operate/gloas.md).
 
 use eth::{Address, Epoch, PublicKeyBytes};
 use serde::{Deserialize, Serialize};
