@@ -8,6 +8,7 @@
 #   PORT              the first of 60 ports that are used (default: 3700)
 #   PHALANX           the program under test (default: target/release/phalanx)
 #   PROFILE           the cargo profile of the program and the scripts' own tools (default: release)
+#   BUILT             a directory that has those programs already, so that nothing is built
 #   SLOT              seconds a slot (default: 8)
 #   EPOCHS            epochs to run (8 slots each; from 10 on two validators have left and still sit in the sync committee) (default: 6)
 #   DELAY             seconds until genesis: all clients must be up within an epoch of it (default: 60)
@@ -22,7 +23,7 @@ read -ra lodestar <<< "${LODESTAR:-}"
 read -ra prysm_beacon <<< "${PRYSM_BEACON:-}"
 unset LODESTAR # it takes each variable of that prefix for a flag
 profile=${PROFILE:-release}
-built=$root/target/${profile/#dev/debug}
+built=${BUILT:-$root/target/${profile/#dev/debug}}
 phalanx=${PHALANX:-$built/phalanx}
 # A block whose first leader is dead comes after 1.7 s. It must be there before sync committee messages are due, at a third of
 # the slot.
@@ -43,6 +44,7 @@ fork=${FORK:-} # NAME@EPOCH
 fork_setting=${fork%@*}_FORK_EPOCH fork_epoch=${fork#*@}
 config=$dir/config.yaml
 params=(--preset minimal --network dev --paramsFile "$config" "${extra[@]}")
+beacon_witness=$e2e/lib/witness.py
 pids=()
 node=()
 # shellcheck source=e2e/lib/real/genesis.sh
@@ -141,8 +143,10 @@ course() {
 
 run() {
   echo "files and logs: $dir"
-  cargo build --quiet --manifest-path "$root/Cargo.toml" --workspace --profile "$profile" \
-    --bin interop_keystores --bin duty_check
+  if [ -z "${BUILT:-}" ]; then
+    cargo build --quiet --manifest-path "$root/Cargo.toml" --workspace --profile "$profile" \
+      --bin interop_keystores --bin duty_check
+  fi
   "$built/interop_keystores" "$dir/keys" "$first" "$ours"
   genesis=$(($(date +%s) + delay))
   [ "${network[0]}" = --network ] || network+=(--testnet-genesis-timestamp "$genesis")
@@ -153,7 +157,7 @@ run() {
   start_beacon_node
   wait_for "$beacon/eth/v1/beacon/genesis"
   start duties "$built/duty_check" "$beacon" --record "$dir/duties"
-  start witness python3 "$e2e/lib/witness.py" "$dir/to-beacon" \
+  start witness python3 -B "$beacon_witness" "$dir/to-beacon" \
     "$((port + 40))=$(at 50)" "$((port + 41))=$(at 50)" "$((port + 42))=$(at 50)" "$((port + 43))=$(at 50)"
   start witness python3 "$e2e/lib/witness.py" "$dir/to-nodes" \
     "$((port + 30))=$(at 0)" "$((port + 31))=$(at 1)" "$((port + 32))=$(at 2)" "$((port + 33))=$(at 3)"

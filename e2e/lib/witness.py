@@ -37,7 +37,7 @@ class Witness(http.server.BaseHTTPRequestHandler):
         if "event-stream" in answer.headers.get("Content-Type", ""):
             self.note(began, body, answer.status, b"")
             return self.stream(answer)
-        answered = answer.read()
+        answered = self.content_of(answer)
         self.note(began, body, answer.status, answered)
         self.head(answer)
         self.send_header("Content-Length", str(len(answered)))
@@ -45,6 +45,9 @@ class Witness(http.server.BaseHTTPRequestHandler):
         self.wfile.write(answered)
 
     do_GET = do_POST = do_PUT = do_DELETE = handle_any
+
+    def content_of(self, answer: http.client.HTTPResponse) -> bytes:
+        return answer.read()
 
     def body(self):
         if "chunked" not in self.headers.get("Transfer-Encoding", ""):
@@ -112,20 +115,21 @@ class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 128
 
 
-def main():
+def main(handler: type[Witness] = Witness) -> None:
     with open(sys.argv[1], "a") as log:
-        servers = [threading.Thread(target=serve, args=(place, log)) for place in sys.argv[2:]]
+        servers = [threading.Thread(target=serve, args=(place, log, handler)) for place in sys.argv[2:]]
         for server in servers:
             server.start()
         for server in servers:
             server.join()
 
 
-def serve(place, log):
+def serve(place, log, handler):
     listen, target = place.split("=")
-    server = Server(("127.0.0.1", int(listen)), Witness)
+    server = Server(("127.0.0.1", int(listen)), handler)
     server.target, server.log = target, log
     server.serve_forever()
 
 
-main()
+if __name__ == "__main__":
+    main()
