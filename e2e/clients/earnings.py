@@ -60,14 +60,26 @@ def stake_before(block: Any) -> Counter[str]:
     return stake
 
 
+def execution_of(block: Any) -> tuple[Any, Any]:
+    """The block's payload, and the requests that the block carries out."""
+    body = block["body"]
+    if "execution_payload" in body:
+        return body["execution_payload"], body["execution_requests"]
+    envelope = ask(f"v1/beacon/execution_payload_envelopes/{block['slot']}")
+    if envelope is None:
+        sys.exit(f"the payload of slot {block['slot']} is missing, so its withdrawals are unknown")
+    return envelope["message"]["payload"], body["parent_execution_requests"]
+
+
 def follow(slot: int, stakes: dict[int, Counter[str]]) -> None:
     signed = ask(f"v2/beacon/blocks/{slot}")
     if signed is None:
         return
     block = signed["message"]
-    for withdrawal in block["body"]["execution_payload"]["withdrawals"]:
+    payload, requests = execution_of(block)
+    for withdrawal in payload["withdrawals"]:
         withdrawn[withdrawal["validator_index"]] += int(withdrawal["amount"])
-    for deposit in block["body"]["execution_requests"]["deposits"]:
+    for deposit in requests["deposits"]:
         deposited[index_of.get(deposit["pubkey"], "")] += int(deposit["amount"])
     if slot // slots_per_epoch not in stakes:
         stakes[slot // slots_per_epoch] = stake_before(block)
