@@ -31,7 +31,7 @@ pub(crate) struct Contributor {
     pub(crate) proof: SignatureBytes,
 }
 
-type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
+pub(crate) type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
 
 /// The contributors that were selected ahead, by slot, with the members that they were selected from.
 #[derive(Debug, Default)]

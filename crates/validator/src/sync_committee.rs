@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use duty::Signed;
+use duty::{Reason, Signed};
 use eth::{
     ContributionAndProof, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncCommitteeMessage, SyncDuty,
 };
 use futures::future::{join, join_all};
 
-use crate::selecting::Contributor;
+use crate::selecting::{BySubcommittee, Contributor};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
@@ -51,7 +51,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
             Some(selected) => Ok(selected),
             None => {
                 client.verified_head(slot).await?;
-                client.select_members(slot, &duties).await.map(|(selected, _)| selected)
+                select_patiently(client, slot, &duties).await
             }
         }
     };
@@ -78,6 +78,24 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     for why in failures {
         tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a sync committee duty failed");
     }
+}
+
+/// Teku's client sends its selection proofs only when contributions are due, but the node gives up on them a little before that. So this
+/// asks once more. It does not after a partial answer, because proofs that never come would hold back the complete ones.
+async fn select_patiently<N: Node>(
+    client: &Client<N>,
+    slot: Slot,
+    duties: &[SyncDuty],
+) -> Result<BySubcommittee, Failure> {
+    let spec = &client.parts.spec;
+    let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot);
+
+    let mut outcome = client.select_members(slot, duties).await;
+    if matches!(&outcome, Err(Failure::Node(error)) if error.reason == Reason::SelectionsMissing.code()) {
+        client.parts.clock.until(due_ns).await;
+        outcome = client.select_members(slot, duties).await;
+    }
+    outcome.map(|(selected, _)| selected)
 }
 
 /// The messages of a slot go into the next slot's block, so that slot's committee signs them.

@@ -64,6 +64,8 @@ pub(crate) struct Seen {
     pub(crate) aggregated: Vec<CommitteeIndex>,
     /// The slots for which it was asked to complete selection proofs of the sync committee.
     pub(crate) sync_selections: Vec<Slot>,
+    /// Whether too few peers have sent their selection proofs.
+    pub(crate) lacks_sync_selections: bool,
     /// Each with the number of attestations that were published before.
     pub(crate) sync_messages: Vec<(ValidatorIndex, usize)>,
     /// The blocks that sync committee messages name.
@@ -226,7 +228,11 @@ impl Backend for FakeNode {
         &self,
         items: Vec<SyncCommitteeSelection>,
     ) -> Result<Vec<SyncCommitteeSelection>, ApiError> {
-        self.seen().sync_selections.extend(items.iter().map(|item| item.slot));
+        let mut seen = self.seen();
+        seen.sync_selections.extend(items.iter().map(|item| item.slot));
+        if seen.lacks_sync_selections {
+            return Err(ApiError::new(503, duty::Reason::SelectionsMissing.code(), ""));
+        }
         Ok(items)
     }
 

@@ -141,3 +141,17 @@ async fn members_sign_and_contribute_for_the_head_that_the_node_names() {
     assert_eq!(seen.local_heads, [(SLOT, BLOCK)]);
     assert_eq!((&seen.contributed_blocks[..], seen.contributions), (&[chosen][..], 1));
 }
+
+#[tokio::test]
+async fn selection_proofs_that_peers_send_only_at_the_due_time_are_asked_for_again() {
+    let world = member(false);
+    world.announce(false);
+    world.node.seen().lacks_sync_selections = true;
+    let work = world.serve();
+    world.until("no proof came", |node| node.seen().sync_selections == [SLOT]).await;
+
+    world.node.seen().lacks_sync_selections = false;
+    world.clock.set(9 * SLOT_NS + SLOT_NS / 12 * 9);
+    world.until("it did not ask again", |node| node.seen().sync_selections == [SLOT, SLOT]).await;
+    work.abort();
+}
