@@ -375,10 +375,16 @@ impl Clerk<'_> {
 }
 
 /// What a block's payload pays, and whether that is an estimate. Only the node that has built a block is told its value.
+///
+/// A builder's promise is no income before its payment is seen. Until then, only the part of the bid counts that the chain enforces.
 fn execution_reward(seen: &SeenDuty) -> Option<(i64, bool)> {
-    let own = seen.decided.and_then(|hash| seen.offers.get(&hash));
-    let gwei = own.or(seen.offers.values().max()).filter(|gwei| **gwei <= LARGEST_PAYLOAD)?;
-    Some((i64::try_from(*gwei).ok()?, own.is_none()))
+    let mut offers = seen.offers.clone();
+    offers.extend(seen.promises.iter().map(|(hash, bid)| (*hash, bid.value_gwei)));
+    let has_promise = seen.decided.is_some_and(|hash| seen.promises.contains_key(&hash));
+
+    let own = seen.decided.and_then(|hash| offers.get(&hash));
+    let gwei = own.or(offers.values().max()).filter(|gwei| **gwei <= LARGEST_PAYLOAD)?;
+    Some((i64::try_from(*gwei).ok()?, own.is_none() || has_promise))
 }
 
 fn balance(validator: &Validator) -> u64 {

@@ -275,17 +275,21 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the steps of a block. Those that an earlier process has seen stay, unless this one has taken part too.
+    /// Stores the steps of a block. Those that an earlier process has seen stay, unless this one has taken part too. Steps that tell
+    /// nothing yet give way to later ones.
     pub fn store_steps(&self, steps: &BlockSteps) -> Result<(), FileError> {
+        const QUERY: &str = "INSERT INTO block_steps VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET steps = excluded.steps
+            WHERE ? OR coalesce(steps ->> 'requested_ms', steps ->> 'decided_ms', steps ->> 'reason') IS NULL";
+
         let json = serde_json::to_string(steps).expect("numbers and texts are representable in JSON");
-        let row = params![signed(steps.slot), signed(steps.slot / self.calendar.slots_per_epoch), json];
         let has_taken_part = steps.requested_ms.or(steps.decided_ms).is_some();
-        let on_conflict = if has_taken_part { "REPLACE" } else { "IGNORE" };
-        self.write(|file| {
-            Ok(file
-                .execute(&format!("INSERT OR {on_conflict} INTO block_steps VALUES (?, ?, ?)"), row)
-                .map(drop)?)
-        })
+        let row = params![
+            signed(steps.slot),
+            signed(steps.slot / self.calendar.slots_per_epoch),
+            json,
+            has_taken_part
+        ];
+        self.write(|file| Ok(file.execute(QUERY, row).map(drop)?))
     }
 
     /// Whether it is known what became of the fees of this block.

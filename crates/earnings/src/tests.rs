@@ -514,3 +514,75 @@ fn a_history_that_is_rebuilt_from_its_rows_has_the_same_content_and_outlasts_wro
     file.prepare().expect("it is a sound history");
     assert_eq!(content(), before);
 }
+
+#[test]
+fn a_promise_is_no_income_before_its_payment_is_seen() {
+    let mut payments = payments(2, &[PERFECT]);
+    payments.blocks.insert(Slot(65), PaidBlock { reward: Some(9), ..PaidBlock::default() });
+    let hash = Hash([1; 32]);
+    let bid = eth::BuilderBid {
+        value_gwei: 3,
+        promised_gwei: 900,
+        root: Root::ZERO,
+        signature: eth::SignatureBytes::ZERO,
+    };
+    let duty = SeenDuty {
+        offers: [(hash, 903)].into(),
+        promises: [(hash, bid)].into(),
+        decided: Some(hash),
+        ..SeenDuty::default()
+    };
+    let mut seen = Seen::default();
+    seen.duties.insert(Duty::new(Slot(65), DutyKind::Proposer), duty.into());
+
+    let place = tempfile::tempdir().expect("a directory");
+    let file = history(&place, "abcd", &Signatures::default());
+    file.store(&Accounts::of(&payments, &seen, &validators(1, 32), 4, 3, &spec())).expect("stored");
+    let totals = report(&file, 4).total.totals;
+    assert_eq!((totals.execution_reported_gwei, totals.execution_estimated_gwei), (0, 3));
+}
+
+#[test]
+fn a_block_that_was_never_requested_gets_its_later_reason_and_keeps_it() {
+    let place = tempfile::tempdir().expect("a directory");
+    let file = history(&place, "abcd", &Signatures::default());
+    for reason in [None, Some(Reason::RandaoIncomplete), Some(Reason::StartedLate), None] {
+        let reason = reason.map(|reason| reason.code().to_owned());
+        file.store_steps(&diagnosis::BlockSteps { slot: 65, reason, ..Default::default() }).expect("stored");
+    }
+    let stored = Reader::open(file.path(), GENESIS).and_then(|reader| reader.latest_steps(1)).expect("read");
+    assert_eq!(stored[0].reason.as_deref(), Some("randao_incomplete"));
+}
+
+/// The sample has the tables of release 0.6.0.
+#[test]
+fn a_node_goes_on_with_the_earnings_of_an_earlier_release() {
+    let place = tempfile::tempdir().expect("a directory");
+    let path = place.path().join("earnings.sqlite");
+    std::fs::write(&path, include_bytes!("../../phalanx/tests/it/report/with-promises.sqlite"))
+        .expect("written");
+    let read_chain = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?));
+    let (root, time, slot_ms, slots): ([u8; 32], i64, i64, i64) = file::connect(&path)
+        .expect("opened")
+        .query_row("SELECT * FROM chain", (), read_chain)
+        .expect("one chain");
+    let genesis = Genesis {
+        genesis_time: time as u64,
+        genesis_validators_root: Root(root),
+        genesis_fork_version: Version([0; 4]),
+    };
+    let preset = if slots == 32 { Preset::Mainnet } else { Preset::Minimal };
+    let file = HistoryFile::new(path, &Spec::local(preset, genesis, slot_ms as u64, Fork::Fulu), Vec::new());
+
+    let shown = || {
+        let now = genesis.genesis_time + 86_400;
+        let report =
+            Reader::open(file.path(), now).and_then(|reader| reader.report(Date::at(0), Date::at(now)));
+        serde_json::to_string(&report.expect("read")).expect("JSON")
+    };
+    let before = shown();
+    file.prepare().expect("it is of this chain");
+    file.store_steps(&diagnosis::BlockSteps { slot: 9_999, ..Default::default() })
+        .expect("the new table is there");
+    assert!(before.contains("relay.example") && shown() == before);
+}
