@@ -14,6 +14,7 @@ services:
       PHALANX_BEACON_NODE_ENDPOINTS: "http://beacon-chain.hoodi.dncore.dappnode:3500"
       PHALANX_ACCEPT_TERMS: ""
       PHALANX_NOTIFY: ""
+      SUGGESTION_ANSWER: ""
       BACKUP_NAME: ""
       BACKUP_PASSPHRASE: ""
       PHALANX_MONITORING_ADDRESS: "0.0.0.0:3620"

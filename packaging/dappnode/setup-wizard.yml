@@ -37,6 +37,16 @@ fields:
       service: node
     secret: true
     required: false
+  - id: suggestionAnswer
+    title: Answer to a suggestion
+    description: >-
+      The dashboard shows what a suggestion changes, and its hash. Compare the hash with its author, and write approve or decline and then
+      the hash. If a newcomer joins, add the number that all operators have compared. The log of this package shows the result.
+    target:
+      type: environment
+      name: SUGGESTION_ANSWER
+      service: node
+    required: false
   - id: backupName
     title: Name of a backup
     description: >-

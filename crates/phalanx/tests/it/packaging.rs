@@ -275,3 +275,57 @@ fn the_dashboard_names_metrics_and_labels_of_the_program() {
         check(target["expr"].as_str().expect("a query"), &labels, &known);
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
+    let (place, cluster) = crate::program::create(&[]);
+    let home = place.path().join("home");
+    let (node, author) = (home.join(".charon"), cluster.join("node1"));
+    fs::create_dir(&home).and_then(|()| fs::rename(cluster.join("node0"), &node)).expect("moved");
+    let at = |directory: &Path, words: &str| {
+        let mut command = crate::program::phalanx();
+        crate::program::finish(command.args(words.split(' ')).arg("--data-dir").arg(directory)).well().stdout
+    };
+
+    // The suggestion arrives as the nodes would pass it on.
+    at(&author, "suggest builders https://builder.example --yes");
+    let board = fs::read_dir(author.join("changes")).expect("read").flatten().next().expect("one lock");
+    let own_board = node.join("changes").join(board.file_name());
+    fs::create_dir_all(&own_board).expect("made");
+    let mut hash = String::new();
+    for file in fs::read_dir(board.path()).expect("read").flatten() {
+        if let Some(id) = file.file_name().to_string_lossy().strip_suffix(".suggestion-1.json") {
+            id.clone_into(&mut hash);
+            fs::copy(file.path(), own_board.join(file.file_name())).expect("copied");
+        }
+    }
+
+    let script = file("packaging/dappnode/start")
+        .replace(r#"setpriv --reuid "$user" --regid "$user" --clear-groups --no-new-privs"#, "env")
+        .replace("\nchown ", "\n: ")
+        .replace("/var/lib/phalanx", &home.display().to_string());
+    let programs = Path::new(env!("CARGO_BIN_EXE_phalanx")).with_file_name("");
+    let start = |answer: &str| {
+        let mut start = std::process::Command::new("/bin/sh");
+        start.current_dir(&home).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+        start.env("SUGGESTION_ANSWER", answer).args(["-c", &script, "start", "enr"]);
+        let said = crate::program::finish(&mut start).well();
+        assert!(said.stdout.contains("enr:"), "the node starts whatever the answer is");
+        said.stdout + &said.stderr
+    };
+    let has = |kind: &str| own_board.join(format!("{hash}.{kind}-0.json")).exists();
+
+    for wrong in [
+        "approve".to_owned(),
+        format!("approve {hash:.8}"),
+        format!("exit {hash}"),
+        format!("approve {}", "0".repeat(64)),
+    ] {
+        assert!(start(&wrong).contains("THE ANSWER HAS NOT COUNTED") && !has("approval"), "{wrong}");
+    }
+    assert!(start(&format!("approve {hash}")).contains("You have approved it") && has("approval"));
+    assert!(!start(&format!("approve {hash}")).contains("approved"));
+    start(&format!("decline {hash}"));
+    assert!(has("decline"));
+}
